@@ -10,8 +10,10 @@ export function coreInputsFromServer(
   post: (input: CoreInput) => void,
 ): Omit<ServerEvents, 'fault' | 'takeover' | 'skipped' | 'orphaned'> {
   return {
-    transferRequested: (incarnation, highest, isAhead) =>
-      post({ type: 'load-asked', incarnation, highest, ...(isAhead && { isAhead }) }),
+    transferRequested: (incarnation, highest, isAhead, isRestored) => {
+      const held = { ...(isAhead && { isAhead }), ...(isRestored && { isRestored }) }
+      post({ type: 'load-asked', incarnation, highest, ...held })
+    },
     resumeRequested: (incarnation, epoch, history) =>
       post({ type: 'resume-asked', incarnation, epoch, history }),
     resumeRefused: (incarnation) => post({ type: 'resume-refused', incarnation }),

@@ -169,17 +169,14 @@ export function usesTail(state: StartingState): boolean {
  */
 export function isBackupHeld(state: StartingState): boolean {
   const { stored } = state
-  if (stored?.kind !== 'recovered' || !stored.isRestored || !mayKeepTwoCopies(state)) return false
-  // That peer had every committed call as primary, and has found them all in this backup.
-  return !hasPeerGivenWay(state)
+  return stored?.kind === 'recovered' && stored.isRestored === true && mayKeepTwoCopies(state)
 }
 
-/** Whether such a backup has met a peer that will not continue in its place. */
-export function isBackupStranded(state: StartingState): boolean {
-  const other = storedOfPeer(state)
-  const isPeerStarting =
-    state.peer?.condition === 'alive' && state.peer.presence.role === 'starting'
-  return isBackupHeld(state) && isPeerStarting && other.kind !== 'recovering' && !isOwnLog(other)
+/** Whether a starting peer has read its disk, and has found no log that it could continue or vote with. */
+export function isPeerWithoutLog(state: StartingState): boolean {
+  const [{ peer }, other] = [state, storedOfPeer(state)]
+  const isStarting = peer?.condition === 'alive' && peer.presence.role === 'starting'
+  return isStarting && other.kind !== 'recovering' && !isOwnLog(other)
 }
 
 /**
@@ -206,7 +203,7 @@ function isGrantForLog({ inSync, claim }: ArbiterRecord, self: MemberId): boolea
   return Boolean(diskEpochOf(claim)) && inSync.every(({ member }) => member === self)
 }
 
-function mayKeepTwoCopies({ twoCopies, peer }: StartingState): boolean {
+export function mayKeepTwoCopies({ twoCopies, peer }: State): boolean {
   return twoCopies !== undefined || peer?.presence.hasTwoCopies === true
 }
 
@@ -359,7 +356,8 @@ export function mayOverrulePeer(state: State, config: CoreConfig | undefined): b
   // A peer that reports an empty disk here has an outdated state.
   if (other?.kind === 'unusable' || other?.kind === 'empty') return own.kind !== 'empty'
   if (other?.kind !== 'recovered') return false
-  if (config && needsVote(state, config.self) && !isOwnLog(storedOfPeer(state))) return true
+  const needsPeersLog = isBackupHeld(state) || (config && needsVote(state, config.self))
+  if (needsPeersLog && isPeerWithoutLog(state)) return true
   // The tail may be unusable, and no vote can replace it. The witness grants at most one claim.
   const needsTail = isBackupHeld(state) || (usesTail(state) && !state.peer?.presence.ballot)
   if (needsTail && state.outage === undefined) return true

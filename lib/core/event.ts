@@ -107,6 +107,8 @@ export type CoreInput =
        * accepted nothing since they parted.
        */
       readonly isAhead?: true
+      /** Those frames are in a restored backup. */
+      readonly isRestored?: true
     }
   /** The peer has reconnected and asks to keep following `epoch` of `history`. */
   | {

@@ -271,9 +271,16 @@ export function coldStartReason(
 /** The cause and the remedy when a restored backup waits beside a starting peer. */
 function heldBackupReason({ peer }: StartingState, self: MemberId): string {
   const other = `member ${peerOf(self)}`
-  return peer?.presence.stored?.kind === 'empty'
-    ? `${other} may have later calls on a volume that is not mounted; start ${other} with the folder that it had, or force member ${self} to continue from the backup and give up those calls`
-    : `a log tail at this or a former witness may have later calls, and ${other} has not continued from it; check the witness's disk and the status of ${other}, or force the member with the later state and give up those calls`
+  const { stored, hasTwoCopies } = peer?.presence ?? {}
+  const force = `force member ${self} to continue from the backup and give up those calls`
+  if (stored?.kind === 'empty')
+    return `${other} may have later calls on a volume that is not mounted; start ${other} with the folder that it had, or ${force}`
+  if (stored?.kind === 'recovered' && stored.isRestored)
+    return `so has ${other}, and the pair may have answered later calls; force the member whose backup it should continue from, and give up those calls`
+  const remedy = hasTwoCopies
+    ? `check the witness's disk and the status of ${other}`
+    : `start ${other} with storage.copies: 2`
+  return `a log tail at this or a former witness may have later calls, and ${other} has not continued from it; ${remedy}, or force the member with the later state and give up those calls`
 }
 
 function lacksProofOfPrimary({ twoCopies, stored, kept }: StartingState): boolean {

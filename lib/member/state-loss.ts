@@ -8,7 +8,13 @@ import { PairError } from '../api/errors.js'
 import type { Status } from '../api/member.js'
 import type { ServerCounts } from '../api/status.js'
 import { arbiterRecord } from '../core/claims.js'
-import { isBackupStranded, lacksRecordedState, unusedHistory } from '../core/cold-start.js'
+import {
+  isBackupHeld,
+  isPeerWithoutLog,
+  lacksRecordedState,
+  needsVote,
+  unusedHistory,
+} from '../core/cold-start.js'
 import { awaitsTail } from '../core/roles/election.js'
 import type { CoreConfig, StartingState, State } from '../core/state.js'
 import type { MemberId } from '../util/branded.js'
@@ -59,7 +65,7 @@ export function hasBegunToWait(from: State, to: State, config: CoreConfig): to i
 
 function isStranded(state: State, config: CoreConfig): boolean {
   if (state.role !== 'starting') return false
-  if (isBackupStranded(state)) return true
+  if (isPeerWithoutLog(state) && (isBackupHeld(state) || needsVote(state, config.self))) return true
   if (state.phase !== 'waiting' || awaitsTail(state)) return false
   const { stored, peer } = state
   const theirs = peer?.condition === 'alive' ? peer.presence : undefined

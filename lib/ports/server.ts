@@ -121,7 +121,12 @@ export interface ServerOptions<State> {
 /** What a server reports. The last four events go to the user, and all others to the core. */
 export interface ServerEvents {
   /** `highest` is the highest epoch that the requester may have used. See the input `load-asked`. */
-  transferRequested(from: Incarnation, highest: Epoch, isAhead?: boolean): void
+  transferRequested(
+    from: Incarnation,
+    highest: Epoch,
+    isAhead?: boolean,
+    isRestored?: boolean,
+  ): void
   resumeRequested(from: Incarnation, epoch: Epoch, history: HistoryId): void
   resumeRefused(from: Incarnation): void
   snapshotInstalled(epoch: Epoch, history: HistoryId): void

@@ -373,7 +373,8 @@ export class Storage<State> implements StoragePort<State> {
   // State transfers
 
   get held(): HeldFrames | undefined {
-    return heldFramesOf(this.#heldParts)
+    const held = heldFramesOf(this.#heldParts)
+    return held && { ...held, isRestored: this.folder.isRestored }
   }
 
   get #heldParts(): HeldParts<State> {

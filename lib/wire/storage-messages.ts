@@ -61,6 +61,7 @@ export interface HeldMessage {
   readonly areAccepted: boolean
   readonly isUnread: boolean
   readonly hasArbiter: boolean
+  readonly isRestored: boolean
   readonly epochs: readonly { readonly epoch: number; readonly at: number }[]
 }
 
@@ -214,19 +215,22 @@ function readPosition(ask: number, reader: BodyReader): PositionMessage | undefi
 function writeHeld(writer: PacketWriter, held: HeldMessage): void {
   const { history, frames, committed = maxU48, epochs } = held
   writer.raw(historyToBytes(history)).u48(frames).u48(committed)
-  writer.u8(bitsOf([held.areAccepted, held.isUnread, held.hasArbiter])).u8(epochs.length)
+  const flags = bitsOf([held.areAccepted, held.isUnread, held.hasArbiter, held.isRestored])
+  writer.u8(flags).u8(epochs.length)
   for (const { epoch, at } of epochs) writer.u48(epoch).u48(at)
 }
 
-function readHeld(ask: number, reader: BodyReader): HeldMessage {
+function readHeld(ask: number, reader: BodyReader): HeldMessage | undefined {
   const [history, frames, committed] = [readHistory(reader), reader.u48(), reader.u48()]
   const flags = reader.u8()
+  if (flags > 15) return undefined
   return {
     ...{ type: 'held', ask, history, frames },
     committed: committed === maxU48 ? undefined : committed,
     areAccepted: (flags & 1) > 0,
     isUnread: (flags & 2) > 0,
     hasArbiter: (flags & 4) > 0,
+    isRestored: (flags & 8) > 0,
     epochs: reader.list(reader.u8(), () => ({ epoch: reader.u48(), at: reader.u48() })),
   }
 }

@@ -1,7 +1,7 @@
 /** With two copies, any two of the three parties elect a primary (docs/PROTOCOL.md#two-copies). */
 
 import t from 'tap'
-import { isBackupStranded } from '#lib/core/cold-start.js'
+import { isPeerWithoutLog } from '#lib/core/cold-start.js'
 import type { CoreInput } from '#lib/core/event.js'
 import { presenceOf } from '#lib/core/presence.js'
 import { awaitsTail } from '#lib/core/roles/election.js'
@@ -178,7 +178,7 @@ t.test('a later backup leaves the start to the peer and the tail', async (t) => 
   }
   const { restored, other } = start(formerRecord)
   t.equal(restored.last('claim'), undefined)
-  t.notOk(isBackupStranded(restored.state))
+  t.notOk(isPeerWithoutLog(restored.state))
   t.ok(other.last('check-tail'), 'at once')
   other.apply(tailChecked({ end: { epoch: baseEpoch, frames: 60 } }))
   t.ok(other.last('fetch-tail'))
@@ -197,11 +197,11 @@ t.test('a backup needs a force beside an empty or restored peer', async (t) => {
       const read = { type: 'kept', kept }
       const restored = new Core(a).start(recovered({ frames: 55, isRestored: true })).apply(read)
       const other = new Core(b).start(onB).apply(read)
-      t.notOk(isBackupStranded(restored.state), 'its peer is not known yet')
+      t.notOk(isPeerWithoutLog(restored.state), 'its peer is not known yet')
       exchange(restored, other)
       t.equal(restored.last('claim'), undefined, 'a volume may not be mounted')
-      t.ok(isBackupStranded(restored.state))
-      t.equal(other.apply(force, read).last('claim'), undefined)
+      t.ok(isPeerWithoutLog(restored.state))
+      t.equal(other.apply(force, read).last('claim') === undefined, onB === empty)
       t.ok(restored.apply(force, read).last('claim'))
     }
 })

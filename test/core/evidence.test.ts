@@ -185,6 +185,14 @@ t.test('a primary stays if the peer is not ahead, or could not continue', async 
   t.equal(silent.apply({ ...asked, isAhead: true }).state.role, 'primary')
 })
 
+t.test('a primary gives way to a backup only if neither member has two copies', async (t) => {
+  const asked = { type: 'load-asked', incarnation: other, isAhead: true, isRestored: true }
+  t.equal(reunite().a.apply(asked).state.role, 'starting')
+  const { a, b } = reunite()
+  a.apply(heard({ ...presenceOf(b.state, b.config), hasTwoCopies: true }), asked)
+  t.equal(a.state.role, 'primary')
+})
+
 t.test('a primary gives way beside no claim but one that merely records it', async (t) => {
   const roleAfter = (input) =>
     reunite().a.apply(input, { type: 'load-asked', incarnation: other, isAhead: true }).state.role

@@ -125,7 +125,7 @@ t.test('a member that has given way counts as a new disk', async (t) => {
   const over = { kept: foreignRecord, peer: peer(voter(gaveWay)) }
   t.ok(needsVote(candidate(over), a.self))
   t.ok(mayBeForced(candidate(over), a))
-  t.notOk(isBackupHeld(candidate({ ...over, stored: recovered({ isRestored: true }) })))
+  t.ok(isBackupHeld(candidate({ ...over, stored: recovered({ isRestored: true }) })))
 })
 
 t.test('its own grant of a new history does not make a member wait', async (t) => {
@@ -170,6 +170,18 @@ t.test('two logs are compared beside a witness without the record', async (t) =>
   exchange(own, other)
   t.ok(own.last('claim'))
 })
+
+t.test(
+  'a backup names the remedy that fits its peer, and is forced without the witness',
+  async (t) => {
+    const stored = recovered({ isRestored: true })
+    const beside = (over) => candidate({ stored, peer: peer({ ...voter(recovered()), ...over }) })
+    t.match(coldStartReason(beside({}), 'a'), /check the witness's disk/)
+    t.match(coldStartReason(beside({ hasTwoCopies: undefined }), 'a'), /b with storage.copies: 2/)
+    t.match(coldStartReason(beside({ stored }), 'a'), /so has member b.*whose backup/)
+    t.ok(mayBeForced({ ...beside({ stored }), outage: 'lasting' }, a))
+  },
+)
 
 t.test('a restored backup needs no vote, also if it hears its peer first', async (t) => {
   const [own, other] = [new Core(a), new Core(b).start(empty)]

@@ -20,7 +20,7 @@ const position: StorageMessage = {
 
 const held = {
   ...{ type: 'held', ask: 1, frames: 3 },
-  ...{ areAccepted: false, isUnread: false, hasArbiter: true },
+  ...{ areAccepted: false, isUnread: false, hasArbiter: true, isRestored: false },
 } as const
 
 /** Other versions read these bytes, so they never change. Spaces separate the fields. */
@@ -62,6 +62,10 @@ const golden: readonly (readonly [StorageMessage, string])[] = [
     `38 010000000000 ${history} 030000000000 020000000000 05 01 040000000000 050000000000`,
   ],
   [
+    { ...held, history, committed: 2, isRestored: true, epochs: [] },
+    `38 010000000000 ${history} 030000000000 020000000000 0c 00`,
+  ],
+  [
     { ...held, history: undefined, committed: undefined, isUnread: true, epochs: [] },
     `38 010000000000 ${'0'.repeat(32)} 030000000000 ffffffffffff 06 00`,
   ],
@@ -98,13 +102,14 @@ t.test('a position without a history or a series is rejected', async (t) => {
   t.equal(readMessage(bodyOf(position).fill(0, 23, 39)), undefined)
 })
 
-t.test('an unknown cause or step is rejected', async (t) => {
+t.test('an unknown cause, step or flag is rejected', async (t) => {
   const epochs = [{ epoch: 1, at: 0 }]
   t.equal(
     readMessage(bodyOf({ type: 'begin-files', ask: 1, cut: 0, epochs }).fill(4, -1)),
     undefined,
   )
   t.equal(readMessage(bodyOf({ type: 'files', ask: 1, step: 'save' }).fill(3, -1)), undefined)
+  t.equal(readMessage(bodyOf({ ...held, history, epochs: [] }).fill(16, -2, -1)), undefined)
 })
 
 t.test('every message round-trips', async (t) => {

@@ -203,7 +203,7 @@ async function copyToFolder(options: Options, onProgress: OnProgress): Promise<O
   const message = `${path} is a snapshot of a storage folder and not a backup, so any logs that follow it were not restored; to include them, run hotpair backup on that folder and restore the result`
   const remark =
     settings.config.storage?.copies === 2
-      ? `to continue from it, start both members and force member ${place.head.member}`
+      ? `to give up all later calls and continue from it, start both members and force member ${place.head.member}`
       : undefined
   return { contents, warnings: contents.isSnapshot ? [{ kind: 'snapshot', message }] : [], remark }
 }

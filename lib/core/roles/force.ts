@@ -13,7 +13,7 @@
 
 import { epochOf, nextEpoch } from '../../util/branded.js'
 import { claim, isSuperseded, mayClaim, needsSecondDisk } from '../claims.js'
-import { compareStored, mayOverrulePeer } from '../cold-start.js'
+import { compareStored, isBackupHeld, isPeerWithoutLog, mayOverrulePeer } from '../cold-start.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import type {
@@ -116,6 +116,8 @@ export function allowForFork(forced: Transition<State>, config: CoreConfig): Tra
 /** After a split brain, the winner begins by itself unless `reunion` is `'halt'`. */
 export function isPeerWinning(state: State, config: CoreConfig): boolean {
   if (state.role !== 'starting' || state.peer?.condition !== 'alive') return false
+  // Of two backups, the operator chooses either.
+  if (isBackupHeld(state) && isPeerWithoutLog(state)) return false
   return compareStored(state, config) === 'loses'
 }
 

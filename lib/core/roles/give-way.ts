@@ -5,6 +5,7 @@
  */
 
 import { startsEpoch } from '../claims.js'
+import { mayKeepTwoCopies } from '../cold-start.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { assumesNewPair, isFromObserver } from '../presence.js'
@@ -21,9 +22,14 @@ export function isPairOlder(state: PrimaryState): boolean {
   return presence.history !== state.history
 }
 
-/** Whether the peer could continue in place of this primary, by the rules of a cold start. */
-export function mayGiveWay(state: PrimaryState, config: CoreConfig): boolean {
+/** Whether the peer is ahead, and could continue in place of this primary by the rules of a cold start. */
+export function mayGiveWay(
+  state: PrimaryState,
+  { isAhead, isRestored }: Extract<Event, { type: 'load-asked' }>,
+  config: CoreConfig,
+): boolean {
   const { peer, mode, claim } = state
+  if (!isAhead || (isRestored && mayKeepTwoCopies(state))) return false
   if (!config.hasStorage || mode === 'paired' || (claim && startsEpoch(claim.purpose))) return false
   if (peer === undefined || !isAlive(state, peer.incarnation)) return false
   return peer.presence.settings === config.settings && !isFromObserver(peer.presence)

@@ -75,7 +75,7 @@ export function onPrimary(
     case 'link-down':
       return onLinkDown(state, event.incarnation)
     case 'load-asked':
-      return event.isAhead && mayGiveWay(state, config)
+      return mayGiveWay(state, event, config)
         ? giveWay(state, event, config)
         : onLoadAsked(state, event.incarnation, config)
     case 'resume-asked':

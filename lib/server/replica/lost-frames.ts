@@ -32,6 +32,8 @@ export interface HeldFrames extends FrameLine {
   readonly isUnread?: boolean
   /** A failover past committed frames is then no split brain, but shows an old copy of the record. */
   readonly hasArbiter?: boolean
+  /** They are those of a restored backup. */
+  readonly isRestored?: boolean
 }
 
 export interface LostFrames {

@@ -130,8 +130,8 @@ export class TransferReceiver<State> {
     const ask = this.#requestNo
     const held = versions.peerSupports('heldFrames') ? this.#storage?.held : undefined
     if (held) {
-      const { committed, isUnread = false, hasArbiter = false } = held
-      peer.send({ ...held, type: 'held', ask, committed, isUnread, hasArbiter })
+      const { committed, isUnread = false, hasArbiter = false, isRestored = false } = held
+      peer.send({ ...held, type: 'held', ask, committed, isUnread, hasArbiter, isRestored })
     }
     const logged = this.#storage?.continuableFrames
     if (after === 'other-results') peer.send({ type: 'differs', ask })

@@ -112,7 +112,9 @@ export class TransferSender<State> implements SenderPort {
         current.method.onApplied?.(message.type === 'files')
     } else if (message.type === 'ask-load') {
       this.#requestNo = message.ask
-      this.#context.events.transferRequested(from, message.highest, this.#isAhead(message.ask))
+      const isAhead = this.#isAhead(message.ask)
+      const isRestored = isAhead && this.#held?.isRestored
+      this.#context.events.transferRequested(from, message.highest, isAhead, isRestored)
     } else return undefined
     return true
   }

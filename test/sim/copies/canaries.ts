@@ -48,16 +48,17 @@ function inState(change): Pick<Canary, 'mode' | 'wraps'> {
   return { mode: 'copies', wraps: { step } }
 }
 
-/** A restored backup takes its peer for one that has given way to it, if `isDue`. */
+/** A restored backup decides as if neither member had two copies, if `isDue`. */
 function startsBackup(isDue: (state, peers) => boolean): Pick<Canary, 'mode' | 'wraps'> {
-  const stored = { kind: 'recovered', epoch: 0, frames: 0, hasGivenWay: true }
+  const hide = (view) =>
+    view?.presence ? { ...view, presence: { ...view.presence, hasTwoCopies: undefined } } : view
   const step = (own) => (state, event, config) => {
-    const isRestored = (event.stored ?? state.stored)?.isRestored
-    const change = (view) =>
-      isRestored && view?.presence?.stored && isDue(state, view.presence.stored)
-        ? { ...view, presence: { ...view.presence, stored } }
-        : view
-    return own({ ...state, peer: change(state.peer) }, change(event), config)
+    const { twoCopies, stored, peer, claim } = state
+    const peers = (event.presence ?? peer?.presence)?.stored
+    if (claim || !(event.stored ?? stored)?.isRestored || !peers || !isDue(state, peers))
+      return own(state, event, config)
+    const next = own({ ...state, twoCopies: undefined, peer: hide(peer) }, hide(event), config)
+    return { ...next, state: { ...next.state, twoCopies } }
   }
   return { mode: 'copies', wraps: { step } }
 }

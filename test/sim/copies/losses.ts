@@ -3,10 +3,10 @@
  * last calls is away, the two parties that are left must not continue without those.
  */
 
-import { backUp, restore } from '#lib/storage/backup.js'
 import { peerOf } from '#lib/util/branded.js'
 import type { Dice } from '../storage/dice.js'
 import { ids, type World } from '../world.js'
+import { takeBackup } from './backup.js'
 import type { TwoCopiesCheck } from './check.js'
 import type { Episodes } from './episodes.js'
 import { type Parties, parties } from './parties.js'
@@ -164,29 +164,16 @@ export class Losses {
   /** The backup lacks the last calls of the tail. */
   async #restoreBackup(id): Promise<void> {
     const [world, dice, all] = [this.#world, this.#dice, this.#parties]
-    const disk = world.disks[id]
     const { storage, replica, reads } = world.pair.member(id).server
-    const place = { ...storage.place, disk: disk.diskOf(world.clock) }
-    const [path, image] = [`${place.folder}/backup`, disk.image()]
+    const restore = takeBackup(world, id)
     const { frames } = storage.log
     // TWO-COPIES.md: "A backup with calls that the pair has dropped does not join"
     await world.until(() => replica.formerFrames + reads.accepted >= frames, 10_000, 0.5)
     await all.serves(dice.oneOf(3, 20))
     world.cutPower(id)
     this.#spoil(id, 'wipe')
-    disk.revert(image)
-    await this.#untilDone(backUp(place, { path, temporary: `${path}.new` }, () => {}))
-    const backup = disk.files.get(path).slice()
-    disk.revert(new Map([[path, backup]]))
-    await this.#untilDone(restore(place, { path, bytes: backup.length }, () => {}))
-    disk.delete(path)
+    await restore()
     this.#check.counts.restores += 1
-  }
-
-  async #untilDone(work: Promise<unknown>): Promise<void> {
-    let isDone = false
-    const done = work.finally(() => (isDone = true))
-    await Promise.all([done, this.#world.until(() => isDone, 60_000, 0.5)])
   }
 
   /** Resolves with a primary that has committed calls with the tail. */

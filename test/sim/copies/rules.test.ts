@@ -3,11 +3,13 @@
 
 import assert from 'node:assert/strict'
 import t from 'tap'
+import { SoloLog } from '#lib/server/replica/solo-log.js'
 import { tablesOf } from '#lib/tables/table.js'
 import { millis } from '#lib/util/branded.js'
 import { ArchiveCheck } from '../archive/check.js'
 import { started, stored, storedPair } from '../scripted.js'
 import { ids } from '../world.js'
+import { takeBackup } from './backup.js'
 import { TwoCopiesCheck } from './check.js'
 import { cancelSwitchover } from './episodes.js'
 
@@ -374,6 +376,37 @@ for (const sync of ['interval', 'always']) {
     },
   )
 }
+
+t.test('an idle primary does not give way to a backup with calls that were dropped', async (t) => {
+  const { world, check, end, of } = await open()
+  world.workload.isIdle = true
+  await world.run(2_000)
+  world.cutPower('b')
+  await world.run(1_000)
+  world.arbiter.setDown(true)
+  const calls = world.network.connect(world.clock, 120_000, { members: ['a'] })
+  world.workload.clients.callBriefly(calls, 300)
+  await world.run(1_000)
+  const restore = takeBackup(world, 'a')
+  world.cutPower('a')
+  check.onLoss()
+  await restore()
+  world.arbiter.setDown(false)
+  world.start('b')
+  assert.ok(await world.until(() => of('b').server.isPrimary))
+  const { epoch } = of('b').state
+  // The workload's clients leave frames when they reconnect, after which no primary gives way.
+  const workFrames = t.intercept(SoloLog.prototype, 'workFrames', { value: 0 })
+  world.start('a')
+  await world.run(3_000)
+  workFrames.restore()
+  t.has(of('b').state, { role: 'primary', epoch })
+  t.equal(of('a').state.role, 'loading')
+  world.kill('a')
+  world.disks.a.wipe()
+  world.workload.isIdle = false
+  await end()
+})
 
 t.test('after a forced start, a member and the witness still continue', async (t) => {
   const { world, serves, end } = await open()
