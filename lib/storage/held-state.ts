@@ -16,6 +16,7 @@ export interface HeldParts<State> {
   readonly log: StorageLog
   readonly flags: Flags
   readonly startup: Startup<State>
+  readonly isRestored: boolean
   /** Known only to a former primary that has not restarted since. */
   acceptedFrames(): number | undefined
   committed(): CommittedFrames
@@ -23,11 +24,12 @@ export interface HeldParts<State> {
 
 /** See `TransferStorage.held`. */
 export function heldFramesOf<State>(parts: HeldParts<State>): HeldFrames | undefined {
-  const { head, replica, log, flags, startup } = parts
+  const { head, replica, log, flags, startup, isRestored } = parts
   const { heldHistory: history, epochHistory } = replica
   const { epochs } = epochHistory
   const { member, settings } = head
-  const own = { member, history, hasArbiter: (settings['arbiter'] ?? 'none') !== 'none' }
+  const hasArbiter = (settings['arbiter'] ?? 'none') !== 'none'
+  const own = { member, history, hasArbiter, isRestored }
   const { blocked } = startup
   if (blocked?.mark) {
     const { frameEpoch: epoch, frames, isSolo, areAccepted = false } = blocked.mark
@@ -62,10 +64,16 @@ export function refuseOlderState<State>(parts: HeldParts<State>, next: FrameLine
   const { member: own } = head
   const [primary, common] = [peerOf(own), held.frames - lost.count]
   // The primary's status shows only the first 270 characters or so.
+  const cause = held.isRestored
+    ? `member ${own}'s backup is ahead of the primary`
+    : 'the primary started from an older state'
+  const remedies = [
+    `to keep ${own}'s, stop ${primary} and force ${own}`,
+    `to keep ${primary}'s, stop ${own} and move its storage files away`,
+  ]
   const text =
-    `the primary started from an older state: after ${common} common frames, member ${own} has ` +
-    `stored ${lost.count} more, and member ${primary} has ${next.frames - common} others; both are ` +
-    `kept; to keep ${own}'s, stop ${primary} and force ${own}; ` +
-    `to keep ${primary}'s, stop ${own} and move its storage files away`
+    `${cause}: after ${common} common frames, member ${own} has stored ${lost.count} more, and member ` +
+    `${primary} has ${next.frames - common} others; both are kept; ` +
+    (held.isRestored ? remedies.toReversed() : remedies).join('; ')
   throw new PairError('ERR_HOTPAIR_STORAGE_NEWER', text)
 }

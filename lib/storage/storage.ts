@@ -373,8 +373,7 @@ export class Storage<State> implements StoragePort<State> {
   // State transfers
 
   get held(): HeldFrames | undefined {
-    const held = heldFramesOf(this.#heldParts)
-    return held && { ...held, isRestored: this.folder.isRestored }
+    return heldFramesOf(this.#heldParts)
   }
 
   get #heldParts(): HeldParts<State> {
@@ -384,6 +383,7 @@ export class Storage<State> implements StoragePort<State> {
       log: this.log,
       flags: this.#flags,
       startup: this.#startup,
+      isRestored: this.folder.isRestored,
       acceptedFrames: () => this.#acceptedFrames,
       committed: () => {
         this.#noteCommitted()

@@ -401,11 +401,36 @@ t.test('an idle primary does not give way to a backup with calls that were dropp
   await world.run(3_000)
   workFrames.restore()
   t.has(of('b').state, { role: 'primary', epoch })
-  t.equal(of('a').state.role, 'loading')
+  t.match(of('b').server.causes['transfer-failing'], /a's backup is ahead.*kept; to keep b's/)
   world.kill('a')
   world.disks.a.wipe()
   world.workload.isIdle = false
   await end()
+})
+
+t.test('of two backups that are both forced, only the later choice answers', async (t) => {
+  const { world, check, serves, end, of } = await open()
+  world.workload.isIdle = true
+  await world.run(2_000)
+  const restores = ids.map((id) => takeBackup(world, id))
+  for (const id of ids) world.cutPower(id)
+  check.onLoss()
+  // TWO-COPIES.md: "A member that was starting begins a new history."
+  world.judge.excuses.isInDoubt = true
+  for (const restore of restores) await restore()
+  world.start(...ids)
+  await world.run(3_000)
+  t.notOk(world.pair.primary)
+  const { epoch } = world.arbiter.record
+  world.force('a')
+  assert.ok(await world.until(() => world.arbiter.record.epoch > epoch, 1_000, 0.01))
+  t.equal(of('a').state.role, 'starting', 'the grant has not arrived')
+  world.pause('a', 1_000)
+  world.force('b')
+  world.workload.isIdle = false
+  t.ok(await serves())
+  await end()
+  t.equal(world.lastPrimary, 'b')
 })
 
 t.test('after a forced start, a member and the witness still continue', async (t) => {
