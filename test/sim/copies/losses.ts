@@ -110,6 +110,7 @@ export class Losses {
       world.cutPower(id)
       this.#spoil(id, 'wipe')
     }
+    if (hasBackup && world.settings.seed % 16 === 11) return await this.#interruptJoin(id)
     if (hasBackup && peer === 'down' && world.settings.seed % 16 < 8) await this.#meetUnmounted(id)
     if (!hasBackup || dice.oneOf(false, true))
       await this.#meetWithoutTail(peer === 'down' && dice.oneOf(false, true))
@@ -130,6 +131,18 @@ export class Losses {
     if (world.pair.primary) world.findings.report('S14', 'a backup continues without a force')
     for (const each of ids) this.#stop(each)
     disk.revert(image)
+  }
+
+  /** A join removes the marker of the backup before it has brought the later calls. */
+  async #interruptJoin(id): Promise<void> {
+    const [world, dice] = [this.#world, this.#dice]
+    world.reconnect()
+    for (const party of parties) this.#parties.repair(party)
+    await world.until(() => world.pair.member(id)?.state.role === 'loading', 10_000, 0.2)
+    await world.run(dice.upTo(1, 10, 100))
+    world.note(`${id}: interrupt the join`)
+    for (const each of ids) this.#stop(each)
+    await this.#tempt(id, 'witness')
   }
 
   /** Both members run beside another witness, or beside one whose volume is not mounted. */
