@@ -49,6 +49,7 @@ export const systemDisk: JournalDisk & StorageDisk = {
     const file = await ThreadFile.open(path, O_RDONLY)
     return {
       id: file.id,
+      birth: file.birth,
       size: file.size,
       read: (...range) => file.read(...range),
       dropCache: () => file.dropCache(),

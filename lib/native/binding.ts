@@ -29,10 +29,16 @@ export type FileCall = readonly [
   parts: readonly Uint8Array[],
 ]
 
-export type FileFacts = readonly [descriptor: number, device: bigint, inode: bigint, size: number]
+export type FileFacts = readonly [
+  descriptor: number,
+  device: bigint,
+  inode: bigint,
+  size: number,
+  birthNs: bigint,
+]
 
 /** The required `Binding.abi`. Raise it, here and in C++, with every incompatible change. */
-export const bindingAbi = 21
+export const bindingAbi = 22
 
 /**
  * The addon's exports. Methods of the handles that it returns throw a TypeError if `this` is not

@@ -76,21 +76,23 @@ function errorOf(errno: number, syscall: string, { path, target }: CallArguments
   return Object.assign(error, { code, errno: -errno, syscall })
 }
 
-function statsOf([, device, inode, size]: FileFacts): FileStats {
-  return { id: `${device}:${inode}`, size }
+function statsOf([, device, inode, size, birth]: FileFacts): FileStats {
+  return { id: `${device}:${inode}`, size, ...(birth > 0n && { birth: String(birth) }) }
 }
 
 /** An open file. The stats are as of when it was opened. */
 export class ThreadFile implements FileStats {
   readonly id: string
+  readonly birth: string | undefined
   readonly size: number
   readonly #fd: number
   readonly #running = new Set<Promise<unknown>>()
   #closed: Promise<void> | undefined
 
   private constructor(facts: FileFacts) {
-    const { id, size } = statsOf(facts)
+    const { id, birth, size } = statsOf(facts)
     this.id = id
+    this.birth = birth
     this.size = size
     this.#fd = facts[0]
   }

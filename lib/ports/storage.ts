@@ -20,6 +20,8 @@ export interface JournalWriter {
 export interface FileStats {
   /** Tells the file from another that has taken its name: the device and inode. */
   readonly id: string
+  /** When the file was created, in nanoseconds since 1970. Some file systems do not say. */
+  readonly birth?: string | undefined
   readonly size: number
 }
 

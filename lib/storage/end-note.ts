@@ -7,21 +7,26 @@
  *
  * With two copies, a log may stand alone for what it has acknowledged. A second note of the same format
  * therefore follows each write. It is not synced, so only a power cut falls back on the first.
+ * Both also reveal a copy of the folder, which must not stand alone (docs/PROTOCOL.md#copied-files).
  */
 
 import { join } from 'node:path'
-import { reasonOf } from '../api/errors.js'
-import type { FileStats, Overwrite, OverwrittenFile, StoragePlace } from '../ports/storage.js'
+import { PairError, reasonOf } from '../api/errors.js'
+import {
+  encodeNote,
+  type FileIdentity,
+  type FoundNote,
+  findIdentity,
+  readNote,
+  writeNote,
+} from '../files/note.js'
+import type { Overwrite, OverwrittenFile, StoragePlace } from '../ports/storage.js'
 import type { MarkEntry } from '../wire/storage-entries.js'
 
-const version = 1
 const noteName = 'log-end.note'
 const lastWriteName = 'last-write.note'
-const maxNoteBytes = 4_096
 /** The second note is padded to this length. */
 const lastWriteBytes = 1_024
-/** The checksum in hex, and a space. */
-const prefixBytes = 9
 
 export interface NotedFile {
   readonly no: number
@@ -35,6 +40,13 @@ export interface EndNote {
   /** Its `bytes` were on the disk, and ended with `mark`. */
   readonly log: NotedFile
   readonly mark: MarkEntry
+}
+
+interface EndNotes {
+  /** Those that `readEndNote` would accept, the later first. */
+  readonly notes: readonly EndNote[]
+  /** The member keeps two copies, and someone has copied its files here. */
+  readonly isCopy: boolean
 }
 
 /** What a folder has now. */
@@ -60,56 +72,54 @@ export function isAheadOf(note: EndNote, { snapshot, log, mark }: FoundEnd): boo
 }
 
 /** Undefined if the note is missing, unreadable, damaged, of another version, or a copy. */
-export function readEndNote(place: StoragePlace): Promise<EndNote | undefined> {
-  return read(place, noteName).catch(() => undefined)
+export async function readEndNote(place: StoragePlace): Promise<EndNote | undefined> {
+  return reliablePartOf(await read(place, noteName))
 }
 
-/** The notes that `readEndNote` would accept, the later first. */
-export async function readEndNotes(place: StoragePlace): Promise<EndNote[]> {
-  const notes = [await readEndNote(place)]
-  if (place.copies === 2) notes.push(await read(place, lastWriteName).catch(() => undefined))
-  return notes
+export async function readEndNotes(place: StoragePlace): Promise<EndNotes> {
+  const first = await read(place, noteName)
+  const second = place.copies === 2 ? await read(place, lastWriteName) : undefined
+  const notes = [first, second]
+    .map(reliablePartOf)
     .filter((note) => note !== undefined)
     .sort((one, other) => other.log.no - one.log.no || other.log.bytes - one.log.bytes)
+  // A process without the option leaves the second note as it is.
+  const isSecondCopied = second?.isCopy && second.fields.log.no >= (first?.fields.log.no ?? 0)
+  return { notes, isCopy: place.copies === 2 && Boolean(first?.isCopy || isSecondCopied) }
 }
 
-async function read(place: StoragePlace, name: string): Promise<EndNote | undefined> {
-  const reader = await place.disk.open(join(place.folder, name))
-  const bytes = Buffer.from(await reader.read(0, maxNoteBytes).finally(() => reader.close()))
-  const json = bytes.subarray(prefixBytes)
-  if (!bytes.equals(withChecksum(place, json))) return undefined
-  const note: EndNote & { version: number; inode: string } = JSON.parse(json.toString())
-  // A copy of a running member's folder may have a later note than log.
-  const isReliable = note.inode === inodeOf(reader) || note.mark.isClosed
-  return note.version === version && isReliable ? note : undefined
+async function read(place: StoragePlace, name: string): Promise<FoundNote<EndNote> | undefined> {
+  const note = await readNote<EndNote>(place, name).catch(() => undefined)
+  return note?.fields.version === 1 || note?.fields.version === 2 ? note : undefined
+}
+
+/** A copy of a running member's folder may have a later note than log. */
+function reliablePartOf(note: FoundNote<EndNote> | undefined): EndNote | undefined {
+  return note && (!note.isCopy || note.fields.mark.isClosed) ? note.fields : undefined
+}
+
+/** It counts as damage, because the files may lack their end. */
+export function copyError({ folder }: StoragePlace): PairError {
+  const remedy = `If you have moved them from a stopped member, you can instead delete ${noteName} and ${lastWriteName} there, and restart it`
+  const text = `the files in ${folder} are a copy, which may lack answered calls, so this member will load the state of its peer. ${remedy}`
+  return new PairError('ERR_HOTPAIR_STORAGE_DAMAGED', text)
+}
+
+export async function removeEndNotes({ disk, folder }: StoragePlace): Promise<void> {
+  for (const name of [noteName, lastWriteName]) await disk.remove(join(folder, name))
+  await disk.sync(folder)
 }
 
 /**
  * A crash leaves the former note or this one. Calls must not overlap. `verify` rejects if the folder
  * has been replaced. After it, a replacement makes the rename fail.
  */
-export async function writeEndNote(
+export function writeEndNote(
   place: StoragePlace,
   note: EndNote,
   verify: () => Promise<void>,
 ): Promise<void> {
-  const { disk, folder } = place
-  const path = join(folder, noteName)
-  const temporary = `${path}.tmp`
-  const file = await disk.createSynced(temporary)
-  try {
-    const json = jsonOf(note, await disk.stat(temporary))
-    await file.append([withChecksum(place, Buffer.from(`${json}\n`))])
-    await verify()
-    await disk.rename(temporary, path)
-    await disk.sync(folder)
-  } catch (error) {
-    await disk.remove(temporary).catch(() => {})
-    throw error
-  } finally {
-    // Nothing depends on it, and a closing member must not wait for a stalled disk.
-    file.close().catch(() => {})
-  }
+  return writeNote(place, noteName, (own) => fieldsOf(place, note, own), verify)
 }
 
 /** Writes the second note. Calls must not overlap. They never reject: the note then only stays older. */
@@ -119,7 +129,7 @@ export class LastWriteNote {
   readonly #place: StoragePlace
   #isCheckDue = false
   readonly #bytes = Buffer.alloc(lastWriteBytes)
-  #open: { readonly file: OverwrittenFile; readonly stats: FileStats | undefined } | undefined
+  #open: { readonly file: OverwrittenFile; readonly identity: FileIdentity } | undefined
 
   constructor(place: StoragePlace) {
     this.#place = place
@@ -142,7 +152,7 @@ export class LastWriteNote {
     try {
       const open = await this.#openFile()
       this.#open = open
-      await open.file.overwrite(this.#bytesOf(note))
+      await open.file.overwrite(this.#bytesOf(note, open.identity))
       this.failure = undefined
     } catch (error) {
       this.failure = reasonOf(error)
@@ -153,14 +163,12 @@ export class LastWriteNote {
   /** For an append that writes the note itself. Undefined unless `isOpen`. */
   after(note: EndNote | undefined): Overwrite | undefined {
     if (!this.isOpen) return undefined
-    return note && this.#open && { file: this.#open.file, bytes: this.#bytesOf(note) }
+    const open = this.#open
+    return note && open && { file: open.file, bytes: this.#bytesOf(note, open.identity) }
   }
 
-  #bytesOf(note: EndNote): Buffer {
-    const bytes = this.#bytes.fill(' ')
-    bytes.write(`${jsonOf(note, this.#open?.stats)}\n`, prefixBytes, 'latin1')
-    bytes.write(prefixOf(this.#place, bytes.subarray(prefixBytes)), 'latin1')
-    return bytes
+  #bytesOf(note: EndNote, own: FileIdentity): Buffer {
+    return encodeNote(this.#place, fieldsOf(this.#place, note, own), this.#bytes)
   }
 
   /** The next write opens the file again, in the folder that is at the path then. */
@@ -174,28 +182,23 @@ export class LastWriteNote {
     const { disk, folder } = this.#place
     const path = join(folder, lastWriteName)
     const file = await disk.openToOverwrite(path)
-    return { file, stats: await disk.stat(path).catch(() => undefined) }
+    try {
+      return { file, identity: await findIdentity(this.#place, path) }
+    } catch (error) {
+      await file.close()
+      throw error
+    }
   }
 }
 
-function jsonOf(note: EndNote, own: FileStats | undefined): string {
+function fieldsOf({ copies }: StoragePlace, note: EndNote, own: FileIdentity): object {
   const [snapshot, log] = [note.snapshot, note.log].map(({ no, bytes, writer }) => ({
     no,
     bytes,
     writer,
   }))
-  return JSON.stringify({ version, inode: own && inodeOf(own), snapshot, log, mark: note.mark })
-}
-
-function withChecksum(place: StoragePlace, json: Uint8Array): Buffer {
-  return Buffer.concat([Buffer.from(prefixOf(place, json)), json])
-}
-
-function prefixOf({ crc32c }: StoragePlace, json: Uint8Array): string {
-  return `${crc32c(json).toString(16)} `.padStart(prefixBytes, '0')
-}
-
-/** Without the device's number, which may change with each boot. */
-function inodeOf({ id }: FileStats): string {
-  return id.slice(id.indexOf(':') + 1)
+  const [{ inode, birth }, { mark }] = [own, note]
+  return copies === 2
+    ? { version: 2, inode, birth, snapshot, log, mark }
+    : { version: 1, inode, snapshot, log, mark }
 }

@@ -23,7 +23,14 @@ import {
   storageBlocks,
   storageStart,
 } from '../wire/storage-entries.js'
-import { type EndNote, isAheadOf, type NotedFile, readEndNotes } from './end-note.js'
+import {
+  copyError,
+  type EndNote,
+  isAheadOf,
+  type NotedFile,
+  readEndNotes,
+  removeEndNotes,
+} from './end-note.js'
 import type { RevocableFlag } from './flags.js'
 import { type CheckScope, FolderWatch } from './folder-watch.js'
 import { LogTail } from './log-tail.js'
@@ -86,6 +93,8 @@ export class StorageFolder {
   /** The snapshots and logs that `prune` renames instead of removing them. */
   readonly #precious = new Set<string>()
   #hasSetAsideFile = false
+  /** The notes show that someone has copied the files here. */
+  #isCopy = false
   #pruning: Promise<unknown> | undefined
   /** See `beforeNextLog`. */
   #rewriting: Promise<unknown> | undefined
@@ -274,7 +283,7 @@ export class StorageFolder {
    */
   async lastMark(): Promise<MarkEntry | undefined> {
     const mark = await this.#lastFoundMark()
-    const note = (await readEndNotes(this.place)).find((each) => this.#fallsShortOf(each, mark))
+    const note = (await this.#readNotes()).find((each) => this.#fallsShortOf(each, mark))
     if (note) return { ...note.mark, isComplete: false }
     const before = [this.snapshot, ...this.chain].at(-2)
     if (mark !== undefined || before === undefined) return mark
@@ -282,9 +291,11 @@ export class StorageFolder {
     return earlier && { ...earlier, isComplete: false }
   }
 
-  /** Call after `read`. Throws `ERR_HOTPAIR_STORAGE_DAMAGED` if the files have lost their end. */
+  /** Call after `read`. Throws `ERR_HOTPAIR_STORAGE_DAMAGED` if the files have lost their end, or may have. */
   async checkEnd(): Promise<void> {
-    for (const note of await readEndNotes(this.place)) {
+    const notes = await this.#readNotes()
+    if (this.#isCopy && !this.isRestored) throw copyError(this.place)
+    for (const note of notes) {
       const { no, bytes } = note.log
       const log = this.chain.find((each) => each.no === no)
       if (log && log.bytes >= bytes) continue
@@ -297,6 +308,12 @@ export class StorageFolder {
         `${what}, but it had ${bytes} bytes`,
       )
     }
+  }
+
+  async #readNotes(): Promise<readonly EndNote[]> {
+    const { notes, isCopy } = await readEndNotes(this.place)
+    this.#isCopy = isCopy
+    return notes
   }
 
   #fallsShortOf(note: EndNote, mark: MarkEntry | undefined): boolean {
@@ -485,6 +502,9 @@ export class StorageFolder {
       await disk.remove(temporary).catch(() => {})
       throw error
     }
+    // If this fails, the next notes replace them.
+    if (this.#isCopy) await removeEndNotes(this.place).catch(() => {})
+    this.#isCopy = false
   }
 
   /** Call before a snapshot replaces files that must be kept. That also holds after a crash. */

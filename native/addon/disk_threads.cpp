@@ -40,6 +40,7 @@ Napi::Value result_of(Napi::Env env, const disk::FileCall& call) {
   add(Napi::BigInt::New(env, call.facts.device));
   add(Napi::BigInt::New(env, call.facts.inode));
   add(Napi::Number::New(env, static_cast<double>(call.facts.size)));
+  add(Napi::BigInt::New(env, call.birth_ns));
   return list;
 }
 

@@ -46,6 +46,8 @@ struct FileCall {
   std::int64_t result = 0;
   // Of kOpen and kStat, which follows symbolic links.
   FileFacts facts;
+  // When that file was created, since 1970. 0 if the system does not say.
+  std::int64_t birth_ns = 0;
   std::vector<std::string> names;
 };
 

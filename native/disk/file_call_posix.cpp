@@ -1,6 +1,8 @@
 // The system calls behind file_call.hpp.
 #include <dirent.h>
 #include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -27,9 +29,24 @@ constexpr int kStatFlags = O_RDONLY | O_NONBLOCK;
 
 int error_of(int result) noexcept { return result < 0 ? errno : 0; }
 
+// By its number, because older C libraries lack the function.
+std::int64_t birth_ns_of([[maybe_unused]] int fd) noexcept {
+#if defined(STATX_BTIME) && defined(SYS_statx)
+  constexpr std::uint64_t kNsPerSecond = 1'000'000'000;
+  struct statx raw{};
+  const bool is_known = ::syscall(SYS_statx, fd, "", AT_EMPTY_PATH, STATX_BTIME, &raw) == 0 &&
+                        (raw.stx_mask & STATX_BTIME) != 0;
+  const auto seconds = static_cast<std::uint64_t>(raw.stx_btime.tv_sec);
+  if (is_known) return static_cast<std::int64_t>((seconds * kNsPerSecond) + raw.stx_btime.tv_nsec);
+#endif
+  return 0;
+}
+
 int open_file(FileCall& call, int flags, UniqueFd& fd) noexcept {
   fd.reset(::open(call.path.c_str(), flags | O_CLOEXEC, kFileMode));
-  return fd.is_open() ? file_facts(fd, call.facts) : errno;
+  if (!fd.is_open()) return errno;
+  call.birth_ns = birth_ns_of(fd.get());
+  return file_facts(fd, call.facts);
 }
 
 // A nearly full disk accepts a partial write, and reports the error only on the next one.

@@ -1,6 +1,7 @@
 /** The log tail at a witness: who may append and claim, and what a restart finds in its files. */
 
 import {
+  cpSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -15,6 +16,7 @@ import type { TailPlace } from '#lib/arbiter/witness/tail-files.js'
 import { TailKeeper } from '#lib/arbiter/witness/tail-keeper.js'
 import { systemDisk } from '#lib/files/disk.js'
 import { fileStem } from '#lib/files/file-name.js'
+import { systemClock } from '#lib/runtime/clock.js'
 import { historyId, instant } from '#lib/util/branded.js'
 import { claimId } from '#lib/util/claim-id.js'
 import { crc32c } from '#lib/wire/crc32c.js'
@@ -51,6 +53,7 @@ function piece(frames: number, over: Partial<TailPiece> = {}): TailPiece {
 /** By default, the name in a tail that began after 10 frames and has a block for each frame. */
 const fileOf = (no: number, frames = 9 + no) => `${fileStem('line')}.${no}.${frames}.tail`
 const noteName = `${fileStem('line')}.tail-end`
+const identityName = `${fileStem('line')}.identity`
 const blockBytes = tailBlockBytes(piece(0))
 const blocksOf = ({ blocks }: TailReply) => [...decodeTailBlocks(blocks, crc32c)]
 const extentOf = ({ base, end, isOpen }: TailReply) => ({ base, end, isOpen })
@@ -77,7 +80,14 @@ class Tail {
   #start(): TailKeeper {
     return new TailKeeper({
       ...{ disk: systemDisk, folder: this.folder, crc32c, fileBytes: 2 * blockBytes },
-      ...{ pair: 'line', quotaBytes: 2 ** 30, clock: { now: () => instant(this.now) } },
+      ...{
+        pair: 'line',
+        quotaBytes: 2 ** 30,
+        clock: {
+          now: () => instant(this.now),
+          setTimer: (ms, fire) => systemClock.setTimer(ms, fire),
+        },
+      },
       onDamage: (message) => this.damage.push(message),
       ...this.#given,
     })
@@ -275,7 +285,7 @@ for (const [name, spoil] of Object.entries(lostEnds)) {
   t.test(`${name} closes the tail at the next start`, async (t) => {
     const tail = await new Tail(t).fill(10, 16)
     spoil(tail)
-    t.strictSame([await tail.reopen(), readdirSync(tail.folder)], [closed, []])
+    t.strictSame([await tail.reopen(), readdirSync(tail.folder)], [closed, [identityName]])
     t.equal(await tail.keeper.allows(record, next, at(15)), false)
     t.match(tail.damage, { length: 1, 0: 'block 6' })
     await tail.fill(10, 12)
@@ -509,6 +519,29 @@ t.test('over loopback, a member fetches the tail and replaces the primary', asyn
   t.match(late, { epoch: 6, isWritable: false, isStored: false, ...open(10, 11) })
   t.match(await b.tail({ type: 'append', epoch: 6, piece: piece(11) }), { isStored: true })
 })
+
+for (const [name, stored] of Object.entries({ two: record, one: recordOf({ epoch }) })) {
+  t.test(`a copied folder is refused only with two copies: ${name}`, async (t) => {
+    const first = await openWitness(t, pairs, { hasTails: true })
+    const writer = clientOf(t, first.port, 'line', { secret, needsTail: true })
+    await writer.swap(undefined, record)
+    await writer.swap(record, stored)
+    await writer.close()
+    await first.close()
+    const folder = temporaryFolder(t)
+    cpSync(first.folder, folder, { recursive: true })
+    const { port } = await openWitness(t, pairs, { hasTails: true, folder })
+    const member = clientOf(t, port, 'line', { secret, needsTail: true })
+    if (name === 'two') {
+      const refusal = { ...unreachable, message: /files are a copy/ }
+      await t.rejects(member.read(), refusal)
+      await t.rejects(member.swap(undefined, next), refusal)
+      await t.rejects(member.tail({ type: 'state', epoch: 0 }), refusal)
+      rmSync(join(folder, identityName))
+    }
+    t.same(await member.read(), stored)
+  })
+}
 
 t.test('a witness without tails refuses only a member with two copies', async (t) => {
   const { port } = await openWitness(t, pairs)

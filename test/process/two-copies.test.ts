@@ -1,6 +1,7 @@
 // suite: integration, alone
 /** `storage.copies: 2` with real members and a real witness. */
 
+import { execFileSync } from 'node:child_process'
 import {
   cpSync,
   existsSync,
@@ -414,24 +415,102 @@ for (const [victim, code] of [
   })
 }
 
-t.test('the calls that an old copy of the witness hides stay with their holder', async (t) => {
-  const { pair, client, primary, standby } = await open(t, { timing: shortTiming })
-  const [folder, copy] = [join(pair.folder, 'witness'), join(pair.folder, 'copy')]
-  await client.call('add')
-  await pair.kill('witness')
-  cpSync(folder, copy, { recursive: true, filter: (path) => !statSync(path).isSocket() })
-  await pair.startWitness()
+/** Returns a function that puts the copy back, as new files or over the present ones. */
+function copyOf(folder) {
+  const options = { recursive: true, filter: (path) => !statSync(path).isSocket() }
+  const copy = `${folder}.copy`
+  cpSync(folder, copy, options)
+  return (isInPlace = false) => {
+    if (isInPlace) return void execFileSync('cp', ['-a', `${copy}/.`, folder])
+    rmSync(folder, { recursive: true })
+    cpSync(copy, folder, options)
+  }
+}
+
+/** Stops the process for the copy, so that no file vanishes meanwhile. */
+async function copyOfRunning(pair, party, folder) {
+  const { child } = pair.running[party]
+  child.kill('SIGSTOP')
+  await eventually(() => / T /.test(readFileSync(`/proc/${child.pid}/stat`, 'utf8')), 'the stop')
+  const putBack = copyOf(folder)
+  child.kill('SIGCONT')
+  return putBack
+}
+
+/** Returns a function that resolves once a new file has replaced the one that is there now. */
+async function watchFile(folder, suffix) {
+  const birth = () => {
+    const name = readdirSync(folder).find((each) => each.endsWith(suffix))
+    return name && statSync(join(folder, name), { bigint: true }).birthtimeNs
+  }
+  await eventually(birth, suffix)
+  const first = birth()
+  return () => eventually(() => birth() !== first, `a new ${suffix}`)
+}
+
+const refusesCopy = (pair, id) =>
+  pair.untilStatus(id, ({ readiness }) => /files are a copy/.test(readiness.because))
+
+for (const isInPlace of [false, true]) {
+  const how = isInPlace ? 'overwritten by' : 'replaced with'
+  t.test(`a witness whose files are ${how} an old copy elects nobody`, async (t) => {
+    const { pair, client, primary, standby } = await open(t)
+    const folder = join(pair.folder, 'witness')
+    await pair.kill(standby)
+    await client.call('add')
+    const putBack = await copyOfRunning(pair, 'witness', folder)
+    const untilRenewed = await watchFile(folder, '.identity')
+    t.equal(await client.call('add'), 2)
+    if (isInPlace) await untilRenewed()
+    await pair.kill([primary, 'witness'])
+    putBack(isInPlace)
+    await pair.startWitness()
+    pair.start(standby)
+    await refusesCopy(pair, standby)
+    pair.start(primary)
+    t.equal(await client.call('add'), 3, 'the members vote')
+  })
+
+  t.test(`a member whose files are ${how} an old copy does not count`, async (t) => {
+    const { pair, client, primary, standby } = await open(t)
+    const folder = join(pair.diskOf(primary), 'storage')
+    await pair.kill(standby)
+    await client.call('add')
+    await watchFile(folder, 'log-end.note')
+    const putBack = await copyOfRunning(pair, primary, folder)
+    const untilRenewed = await watchFile(folder, 'log-end.note')
+    t.equal(await client.call('add'), 2)
+    if (isInPlace) await untilRenewed()
+    await pair.kill([primary, 'witness'])
+    putBack(isInPlace)
+    for (const id of ids) pair.start(id)
+    const waiting = ['ERR_HOTPAIR_STORAGE_DAMAGED', 'ERR_HOTPAIR_STORAGE_WAITING']
+    await eventually(() => waiting.every((code) => pair.faultCodes.includes(code)), 'both faults')
+    await pair.startWitness()
+    t.equal(await client.call('add'), 3)
+    await pair.untilPaired()
+    await pair.kill([...ids, 'witness'])
+    for (const id of ids) pair.start(id)
+    t.equal(await client.call('add'), 4, 'it votes again once it has joined')
+  })
+}
+
+t.test('moved folders count again once their notes are deleted', async (t) => {
+  const { pair, client, primary, standby } = await open(t)
   await pair.kill(standby)
-  for (const count of [2, 3, 4]) t.equal(await client.call('add'), count)
-  await pair.kill([primary, 'witness'])
-  rmSync(folder, { recursive: true })
-  cpSync(copy, folder, { recursive: true })
+  await client.call('add')
+  await pair.kill(primary)
+  await pair.stop('witness')
+  const folders = [join(pair.folder, 'witness'), join(pair.diskOf(standby), 'storage')]
+  for (const folder of folders) copyOf(folder)()
+  for (const name of ['log-end.note', 'last-write.note'])
+    rmSync(join(folders[1], name), { force: true })
   await pair.startWitness()
   pair.start(standby)
-  await pair.untilStatus(standby, isAt('witness'))
-  pair.start(primary)
-  t.equal((await pair.untilPaired()).primary, primary)
-  t.equal(await client.query('count'), 4)
+  await refusesCopy(pair, standby)
+  for (const name of readdirSync(folders[0]))
+    if (name.endsWith('.identity')) rmSync(join(folders[0], name))
+  t.equal(await client.call('add'), 2, 'the tail was kept')
 })
 
 t.test(

@@ -67,6 +67,7 @@ export class SimArbiter {
 
   constructor(options: SimArbiterOptions) {
     this.#options = options
+    if (options.tail) options.tail.readRecord = () => this.record
   }
 
   get record(): ArbiterRecord | undefined {
@@ -248,7 +249,7 @@ export class SimArbiter {
   }
 
   #watch(id: MemberId, listener: (notice: ArbiterNotice) => void): () => void {
-    const { clock, delay, timeoutMs, pushesChanges, isRunning } = this.#options
+    const { clock, delay, timeoutMs, pushesChanges, isRunning, tail } = this.#options
     const way = this.#ways[id]
     let last: { readonly is: ArbiterRecord | undefined } | undefined
     let isOver = false
@@ -259,6 +260,7 @@ export class SimArbiter {
     }
     const poll = () => {
       if (way.isCut || !way.isConnected) return
+      if (tail?.isLoaded === false) return void tail.run(async () => poll()).catch(() => {})
       const record = this.#reference.read()
       clock.setTimer(delay(), () => notify(record))
     }

@@ -67,7 +67,7 @@ export class RecordKeeper {
   /**
    * Resolves with the encoded record, empty if there is none. Rejects with
    * `ERR_HOTPAIR_ARBITER_RECORD` for an invalid file, `ERR_HOTPAIR_ARBITER_UNREACHABLE` for an I/O
-   * error.
+   * error and for files that `TailKeeper.onLoaded` refuses.
    */
   read(): Promise<Uint8Array> {
     return this.#enqueue(() => this.#current())
@@ -137,8 +137,9 @@ export class RecordKeeper {
     })
     if (file === undefined) return noRecord
     const record = decodeRecordFile('witness', this.#pair, file)
-    const isRecord = typeof record !== 'string' && decodeRecord(record) !== undefined
-    if (isRecord) return record
+    const decoded = typeof record === 'string' ? undefined : decodeRecord(record)
+    await this.tail?.onLoaded(decoded)
+    if (decoded && typeof record !== 'string') return record
     const reason = typeof record === 'string' ? record : 'its record is of another version'
     const message = `the file ${this.#file.path} is not taken: ${reason}`
     throw new PairError('ERR_HOTPAIR_ARBITER_RECORD', message)

@@ -12,12 +12,13 @@ import { hasTail } from '../../util/claim-id.js'
 import { comparePoints, type LogPoint } from '../../util/log-point.js'
 import type { ArbiterRecord } from '../../wire/record.js'
 import { type TailReply, type TailRequest, tailBlockBytes } from '../../wire/tail.js'
+import { IdentityNote } from './identity-note.js'
 import { TailDamage, TailFiles, type TailPlace } from './tail-files.js'
 
 export const defaultTailBytes: number = 1_024 * 1_048_576
 
 interface TailOptions extends TailPlace {
-  readonly clock: Pick<ClockPort, 'now'>
+  readonly clock: Pick<ClockPort, 'now' | 'setTimer'>
   readonly pair: string
   readonly quotaBytes: number
   readonly onDamage: (message: string) => void
@@ -31,6 +32,7 @@ const nowhere: LogPoint = { epoch: 0, frames: 0 }
 export class TailKeeper {
   readonly #options: TailOptions
   readonly #files: TailFiles
+  readonly #identity: IdentityNote
   /** While `unclear`, the files may still show a tail that does not count. */
   #phase: 'unread' | 'ready' | 'unclear' = 'unread'
   /** When the record's primary last showed that it is alive, or this process started. */
@@ -40,8 +42,17 @@ export class TailKeeper {
   constructor(options: TailOptions) {
     this.#options = options
     this.#files = new TailFiles(options, options.pair, options.onDamage)
+    this.#identity = new IdentityNote(options)
     this.#heardAt = options.clock.now()
     this.#scrubbedAt = this.#heardAt
+  }
+
+  /**
+   * Call when the record has been read from the disk. Rejects with `ERR_HOTPAIR_ARBITER_UNREACHABLE` if
+   * neither it nor the tail may be used.
+   */
+  async onLoaded(record: ArbiterRecord | undefined): Promise<void> {
+    if (hasTail(record)) await this.#identity.assertOriginal()
   }
 
   /** Rejects with `ERR_HOTPAIR_ARBITER_UNREACHABLE` if the disk fails. */
@@ -87,7 +98,8 @@ export class TailKeeper {
     if (continues || !hasTail(next)) return true
     // Frames have been committed without it.
     this.#phase = 'unclear'
-    return await this.#withFiles(async () => true)
+    await this.#withFiles(() => this.#identity.create())
+    return true
   }
 
   /** Call after the record has changed. Never rejects. */
@@ -95,12 +107,14 @@ export class TailKeeper {
     if (record.epoch !== former?.epoch) {
       this.#heardAt = this.#options.clock.now()
       this.#scrubbedAt = this.#heardAt
+      if (hasTail(record)) this.#identity.onChange()
     }
     if (hasTail(former) && !hasTail(record)) await this.#discard().catch(() => {})
   }
 
-  close(): Promise<void> {
-    return this.#files.close()
+  async close(): Promise<void> {
+    await this.#files.close()
+    await this.#identity.close()
   }
 
   get #end(): LogPoint {
@@ -114,6 +128,8 @@ export class TailKeeper {
   }: Extract<TailRequest, { piece: unknown }>): Promise<boolean> {
     const { last, bytes } = this.#files
     const piece = { ...given, isOpen: (given.isOpen && given.isLast) || last?.isOpen === true }
+    const hasFrames = piece.end.frames > piece.from.frames
+    if (hasFrames) this.#identity.onChange()
     if (type === 'restart') {
       if (piece.index > 0) return false
       await this.#files.append({ ...piece, base: piece.from })
@@ -122,7 +138,6 @@ export class TailKeeper {
     const isNext = piece.index === 0 || (last?.isLast === false && piece.index === last.index + 1)
     if (!last || !isNext || comparePoints(piece.from, this.#end) !== 0) return false
     // A write without frames may begin the epoch in which the peer can join.
-    const hasFrames = piece.end.frames > piece.from.frames
     if (hasFrames && bytes + tailBlockBytes(piece) > this.#options.quotaBytes) return false
     await this.#files.append({ ...piece, base: last.base, hasGap: last.hasGap }, last.firstNo)
     return true

@@ -175,7 +175,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'empty-member-follows-anyone': {
     breaks: 'S13',
-    firstSeed: 6,
+    firstSeed: 68,
     ...inState((state) =>
       state.stored?.kind === 'empty' && state.peer?.presence.role === 'primary'
         ? { ...state, stored: { kind: 'recovered', epoch: 0, frames: 0 } }
@@ -210,10 +210,10 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
       return { ...state, stored: { kind: 'recovered', epoch: 0, frames: 0 } }
     }),
   },
-  'lost-tail-grants': { breaks: 'S2', firstSeed: 34, ...opensClosedTail(() => true) },
+  'lost-tail-grants': { breaks: 'S2', firstSeed: 36, ...opensClosedTail(() => true) },
   'partial-tail-grants': {
     breaks: 'S2',
-    firstSeed: 34,
+    firstSeed: 50,
     ...opensClosedTail(({ isWritable }) => isWritable),
   },
   'solo-restores-record': {
@@ -226,6 +226,15 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
       return { ...state, peer: { ...peer, presence } }
     }),
   },
+  'copied-log-counts': {
+    breaks: 'S2',
+    firstSeed: 13,
+    mode: 'copies',
+    plant: ({ disks }) => {
+      for (const disk of [disks.a, disks.b]) disk.hidesIdentity = true
+    },
+  },
+  'copied-tail-counts': { breaks: 'S2', firstSeed: 5, ...inWitness('onLoaded', async () => {}) },
   'no-end-note': {
     breaks: 'S2',
     firstSeed: 5,

@@ -64,16 +64,49 @@ export class Losses {
     const [world, dice, all] = [this.#world, this.#dice, this.#parties]
     const isSolo = dice.oneOf(false, true)
     if (!(await (isSolo ? this.#runSolo() : all.untilSound()))) return
-    const how = dice.oneOf('wipe', 'wipe', 'flip the end of', 'shorten', 'drop a file of', 'revert')
+    const how = dice.oneOf('wipe', 'wipe', 'flip the end of', 'shorten', 'drop a file of')
     const id = isSolo ? world.lastPrimary : dice.oneOf('a', 'b')
-    const image = world.disks[id].image()
     await all.serves(3)
-    // TWO-COPIES.md: the record's position shows an old copy, "unless only the last second is missing"
-    if (how === 'revert') await world.run(2_500)
-    if (how === 'revert' && isSolo) return
     for (const party of parties) this.#stop(party)
-    this.#spoil(id, how, image)
+    this.#spoil(id, how)
     await this.#tempt(id, isSolo ? peerOf(id) : 'witness')
+  }
+
+  /** One of two holders is replaced by an old copy of its files, and the other is down. */
+  async putCopyBack(): Promise<void> {
+    const [world, dice, all] = [this.#world, this.#dice, this.#parties]
+    const mode = dice.oneOf('paired', 'solo', 'solo', 'paired, then solo')
+    if (!(await (mode === 'solo' ? this.#runSolo() : all.untilSound()))) return
+    const id = world.lastPrimary
+    const holders = [id, mode === 'paired' ? peerOf(id) : 'witness']
+    const party = dice.oneOf(...holders)
+    const [image, putRecordBack] = [this.#diskOf(party).image(), world.arbiter.copy()]
+    if (mode === 'paired, then solo') await this.#runSolo()
+    await all.serves(3)
+    const how = dice.oneOf('revert', 'revert', 'overwrite')
+    // TWO-COPIES.md: "a copy from the last second before a crash that overwrites the files in place"
+    if (how === 'overwrite') await world.run(1_500)
+    for (const each of parties) this.#stop(each)
+    this.#spoil(party, how, image)
+    if (party === 'witness') putRecordBack()
+    const two = [party, parties.find((each) => !holders.includes(each))]
+    if (party !== 'witness') return await this.#tempt(...two)
+    for (const each of two) all.repair(each)
+    await world.run(3_500)
+    await this.#replaceWitness()
+  }
+
+  /** The members continue beside a witness that refuses its files, until an operator removes those. */
+  async #replaceWitness(): Promise<void> {
+    const [world, all] = [this.#world, this.#parties]
+    world.start(...ids)
+    world.reconnect()
+    if (!(await all.serves(3, 20_000)))
+      world.findings.report('S14', `nobody serves beside a copied witness: ${world.describe()}`)
+    this.#stop('witness')
+    world.tail.disk.wipe()
+    world.loseRecord()
+    await all.untilSound()
   }
 
   /** A replaced primary still runs, and meets what is left of its successor's grant. */
@@ -123,14 +156,13 @@ export class Losses {
   async #meetUnmounted(id): Promise<void> {
     const world = this.#world
     const disk = world.disks[peerOf(id)]
-    const image = disk.image()
     world.note(`${peerOf(id)}: unmount the disk`)
-    disk.wipe()
+    const mount = disk.unmount()
     world.start(...ids)
     await world.run(4_000)
     if (world.pair.primary) world.findings.report('S14', 'a backup continues without a force')
     for (const each of ids) this.#stop(each)
-    disk.revert(image)
+    mount()
   }
 
   /** A join removes the marker of the backup before it has brought the later calls. */
@@ -149,11 +181,11 @@ export class Losses {
   async #meetWithoutTail(isMoved: boolean): Promise<void> {
     const [world, dice] = [this.#world, this.#dice]
     const { arbiter, tail } = world
-    const [putRecordBack, image] = [arbiter.copy(), tail.disk.image()]
+    const putRecordBack = arbiter.copy()
     arbiter.setDown(true)
+    const mount = isMoved ? undefined : tail.disk.unmount()
     if (isMoved) world.useWitness('second witness')
     else {
-      tail.disk.wipe()
       world.loseRecord()
       arbiter.setDown(false)
     }
@@ -168,7 +200,7 @@ export class Losses {
       world.useWitness('witness')
     } else {
       arbiter.setDown(true)
-      tail.disk.revert(image)
+      mount()
       putRecordBack()
     }
     arbiter.setDown(false)
@@ -225,14 +257,18 @@ export class Losses {
     else if (world.pair.member(party)) world.kill(party)
   }
 
+  #diskOf(party) {
+    return party === 'witness' ? this.#world.tail.disk : this.#world.disks[party]
+  }
+
   #spoil(party, how: string, image = undefined): void {
     const [world, dice] = [this.#world, this.#dice]
-    const disk = party === 'witness' ? world.tail.disk : world.disks[party]
+    const disk = this.#diskOf(party)
     world.note(`${party}: ${how} the disk`)
     this.#check.counts['lost disks'] += 1
     this.#parties.hasLoss = true
     this.#check.onLoss()
-    if (how === 'revert') return disk.revert(image)
+    if (image) return disk[how](image)
     if (how === 'wipe') {
       disk.wipe()
       if (dice.oneOf(false, true)) return

@@ -125,6 +125,8 @@ class Rounds {
     if (this.#isClean && world.settings.seed % 4 === 2) await this.#moves.run()
     if (this.#isClean && [3, 4].includes(world.settings.seed % 8))
       await this.#losses.replaceDisk(this.#episodes)
+    if (this.#isClean && [0, 5, 6].includes(world.settings.seed % 8))
+      await this.#losses.putCopyBack()
     if (this.#isClean) await world.finish()
   }
 

@@ -5,6 +5,13 @@ import type { VirtualClock } from '#lib/sim/clock.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import type { SimStorageDisk } from '../storage/disk.js'
 
+interface Process {
+  readonly keeper: TailKeeper
+  queue: Promise<unknown>
+  waiting: number
+  record: 'unread' | 'refused' | 'loaded'
+}
+
 export class SimTail {
   readonly disk: SimStorageDisk
   /** Read whenever the witness starts. */
@@ -13,9 +20,11 @@ export class SimTail {
   readonly damage: string[] = []
   /** A planted bug may change each keeper. */
   changeKeeper = (_keeper: TailKeeper) => {}
+  /** The record that is on the disk. */
+  readRecord = () => undefined
   readonly #clock: VirtualClock
   readonly #fileBytes: number
-  #process: { keeper: TailKeeper; queue: Promise<unknown>; waiting: number } | undefined
+  #process: Process | undefined
   #isDown = false
 
   constructor(clock: VirtualClock, disk: SimStorageDisk, fileBytes: number) {
@@ -28,15 +37,32 @@ export class SimTail {
   run<Result>(use: (keeper: TailKeeper) => Promise<Result>): Promise<Result> {
     if (this.#isDown) return new Promise(() => {})
     const process = this.#process ?? this.#start()
-    const result = process.queue.then(() => use(process.keeper))
+    const result = process.queue.then(() =>
+      process.record === 'loaded' ? use(process.keeper) : this.#load(process).then(use),
+    )
     process.waiting += 1
     process.queue = result.catch(() => {}).then(() => (process.waiting -= 1))
     return result
   }
 
-  /** A poll would wait behind a request that waits for the disk. */
+  async #load(process: Process): Promise<TailKeeper> {
+    await process.keeper.onLoaded(this.readRecord()).catch((error) => {
+      process.record = 'refused'
+      throw error
+    })
+    process.record = 'loaded'
+    return process.keeper
+  }
+
+  /** Whether a poll gets the record at once. */
+  get isLoaded(): boolean {
+    return this.#process?.record === 'loaded'
+  }
+
+  /** A poll would fail, or wait behind a request that waits for the disk. */
   get isStuck(): boolean {
-    return this.disk.fault === 'stalled' && (this.#process?.waiting ?? 0) > 0
+    const { record, waiting = 0 } = this.#process ?? {}
+    return record === 'refused' || (this.disk.fault === 'stalled' && waiting > 0)
   }
 
   setDown(isDown: boolean): void {
@@ -44,14 +70,14 @@ export class SimTail {
     if (isDown) this.#process = undefined
   }
 
-  #start() {
+  #start(): Process {
     const setTimer = (ms, run) => this.#clock.setTimer(ms, () => this.#process === process && run())
     const keeper = new TailKeeper({
       ...{ disk: this.disk.diskOf({ setTimer }), folder: '/witness', pair: 'simulated', crc32c },
       ...{ clock: this.#clock, quotaBytes: this.quotaBytes, fileBytes: this.#fileBytes },
       onDamage: (message) => this.damage.push(message),
     })
-    const process = { keeper, queue: Promise.resolve(), waiting: 0 }
+    const process = { keeper, queue: Promise.resolve(), waiting: 0, record: 'unread' }
     this.changeKeeper(keeper)
     this.#process = process
     return process

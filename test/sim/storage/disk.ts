@@ -41,6 +41,8 @@ export class SimStorageDisk {
   skipsSync = false
   /** A planted bug: `overwrite` does nothing. */
   skipsOverwrites = false
+  /** A planted bug: all files have the same birth time, so that a note takes no copy for one. */
+  hidesIdentity = false
   /** Changes with every step of any process. */
   steps = 0
   /** Changes whenever `syncedFiles` may have. */
@@ -146,6 +148,28 @@ export class SimStorageDisk {
     this.#unsyncedNames = [new Map(this.#names)]
   }
 
+  /** As `cp` into the folder: the files of `image` keep their identity, and others remain. */
+  overwrite(image: DiskImage): void {
+    const former = this.#names
+    this.revert(image)
+    for (const [path, file] of former) {
+      const copy = this.#names.get(path)
+      this.#names.set(path, copy ? { ...copy, id: file.id } : file)
+    }
+    this.#unsyncedNames = [new Map(this.#names)]
+  }
+
+  /** Leaves an empty folder. Returns a function that brings the same files back. */
+  unmount(): () => void {
+    const [image, former] = [this.image(), this.#names]
+    this.wipe()
+    return () => {
+      this.wipe()
+      this.#names = former
+      this.overwrite(image)
+    }
+  }
+
   /** The file system as seen by the process that owns `clock`. */
   diskOf(clock: ClockPort): StorageDisk {
     const step = <Result>(run: () => Result) => this.#step(clock, run)
@@ -156,7 +180,7 @@ export class SimStorageDisk {
       stat: (path) =>
         step(() => {
           const file = this.#names.get(path)
-          return file && { id: file.id, size: file.length }
+          return file && this.#statsOf(file)
         }),
       rename: (from, to) =>
         step(() => {
@@ -198,9 +222,13 @@ export class SimStorageDisk {
           const file = this.#find(path)
           const read = (at: number, length: number) =>
             step(() => new Uint8Array(file.bytes.subarray(at, Math.min(file.length, at + length))))
-          return { id: file.id, size: file.length, read, close: async () => {} }
+          return { ...this.#statsOf(file), read, close: async () => {} }
         }),
     }
+  }
+
+  #statsOf({ id, length }: Content) {
+    return { id, size: length, ...(this.hidesIdentity && { birth: '1' }) }
   }
 
   #onDamage(path: string): void {
