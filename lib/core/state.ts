@@ -92,6 +92,8 @@ export interface TwoCopies {
   readonly vote: Epoch
   /** An operator lets this primary commit on its own disk, until it pairs. */
   readonly isWaived?: true
+  /** A force has made its unusable log readable. That may lack committed frames, until it serves or pairs. */
+  readonly isSalvaged?: true
   /** It has stepped down because it could not commit, so its peer gets the first chance. */
   readonly isYielding?: true
   /**
@@ -113,6 +115,8 @@ export interface Election {
   readonly tried?: LogPoint
   /** Its vote in this election, which may not be on the disk yet. */
   readonly vote?: Epoch
+  /** The force of a salvaged log waits for the tail. */
+  readonly isForced?: boolean
 }
 
 /** A starting member lets its peer continue from `epoch` without a claim (docs/PROTOCOL.md#two-of-three). */

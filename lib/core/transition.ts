@@ -140,9 +140,9 @@ function mayFollow(state: State, { presence: { epoch }, hungIn }: PeerView): boo
   if (state.role === 'loading') return true
   if (hungIn !== undefined) return false
   if (state.role !== 'starting') return epoch >= state.epoch
-  const { stored, kept } = state
+  const { stored, kept, twoCopies } = state
   if (stored?.kind === 'recovered' && epoch < stored.epoch) return false
-  if (stored?.kind === 'recovered' && !stored.isRestored) return true
+  if (stored?.kind === 'recovered' && !stored.isRestored && !twoCopies?.isSalvaged) return true
   return typeof kept === 'object' && epoch >= kept.epoch
 }
 

@@ -15,7 +15,7 @@ import {
   mayBeForced,
 } from '../core/roles/force.js'
 import { awaitsConsent } from '../core/roles/outage.js'
-import type { State as CoreState } from '../core/state.js'
+import type { State as CoreState, StartingState } from '../core/state.js'
 import { isInterrupted } from '../health/readiness.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
@@ -124,13 +124,23 @@ async function untilRestored<State>(
 function hasLapsed(state: CoreState, fromEpoch: number): boolean {
   if (state.role === 'stopped') return false
   if (state.role === 'primary' && state.epoch > fromEpoch) return false
+  if (state.role === 'starting' && state.election?.isForced && needsTail(state)) return false
   return state.claim === undefined && !('isForced' in state && state.isForced)
 }
 
+function needsTail(state: StartingState): boolean {
+  return (state.election !== undefined && isDiskInTheWay(state)) || awaitsTail(state)
+}
+
 function lapseOf(state: CoreState): string {
-  const isFetching = state.role === 'starting' && state.election && isDiskInTheWay(state)
-  return isFetching || awaitsTail(state)
-    ? "the witness's log tail may have later calls; this member continues from it by itself once no primary writes to it"
+  if (state.role !== 'starting') return overtaken
+  if (needsTail(state))
+    return "the witness's log tail may have later calls; this member continues from it by itself once no primary writes to it"
+  const { isForced } = state.election ?? {}
+  if (isForced === false && state.peer?.condition !== 'alive')
+    return 'the witness has just heard a primary, or has just started; check both members before you try again'
+  return isForced && state.outage === undefined
+    ? "the witness's log tail may have later calls, but this member cannot fetch them; force it again to give them up"
     : overtaken
 }
 

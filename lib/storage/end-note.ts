@@ -101,11 +101,14 @@ function reliablePartOf(note: FoundNote<EndNote> | undefined): EndNote | undefin
 /** It counts as damage, because the files may lack their end. */
 export function copyError({ folder }: StoragePlace): PairError {
   const remedy = `If you have moved them from a stopped member, you can instead delete ${noteName} and ${lastWriteName} there, and restart it`
-  const text = `the files in ${folder} are a copy, which may lack answered calls, so this member will load the state of its peer. ${remedy}`
+  const text = `the files in ${folder} are a copy, which may lack answered calls, so this member waits for its peer's state. ${remedy}`
   return new PairError('ERR_HOTPAIR_STORAGE_DAMAGED', text)
 }
 
-export async function removeEndNotes({ disk, folder }: StoragePlace): Promise<void> {
+/** Call before the first write of a log, which may follow a state that has replaced the copy. */
+export async function removeCopiedNotes(place: StoragePlace): Promise<void> {
+  const { disk, folder, copies } = place
+  if (copies !== 2 || !(await readEndNotes(place)).isCopy) return
   for (const name of [noteName, lastWriteName]) await disk.remove(join(folder, name))
   await disk.sync(folder)
 }

@@ -29,7 +29,7 @@ import {
   isAheadOf,
   type NotedFile,
   readEndNotes,
-  removeEndNotes,
+  removeCopiedNotes,
 } from './end-note.js'
 import type { RevocableFlag } from './flags.js'
 import { type CheckScope, FolderWatch } from './folder-watch.js'
@@ -93,8 +93,8 @@ export class StorageFolder {
   /** The snapshots and logs that `prune` renames instead of removing them. */
   readonly #precious = new Set<string>()
   #hasSetAsideFile = false
-  /** The notes show that someone has copied the files here. */
-  #isCopy = false
+  /** The count of losses at which the folder was known to have no copied notes. */
+  #ownedAt: number | undefined
   #pruning: Promise<unknown> | undefined
   /** See `beforeNextLog`. */
   #rewriting: Promise<unknown> | undefined
@@ -283,7 +283,9 @@ export class StorageFolder {
    */
   async lastMark(): Promise<MarkEntry | undefined> {
     const mark = await this.#lastFoundMark()
-    const note = (await this.#readNotes()).find((each) => this.#fallsShortOf(each, mark))
+    const note = (await readEndNotes(this.place)).notes.find((each) =>
+      this.#fallsShortOf(each, mark),
+    )
     if (note) return { ...note.mark, isComplete: false }
     const before = [this.snapshot, ...this.chain].at(-2)
     if (mark !== undefined || before === undefined) return mark
@@ -293,8 +295,8 @@ export class StorageFolder {
 
   /** Call after `read`. Throws `ERR_HOTPAIR_STORAGE_DAMAGED` if the files have lost their end, or may have. */
   async checkEnd(): Promise<void> {
-    const notes = await this.#readNotes()
-    if (this.#isCopy && !this.isRestored) throw copyError(this.place)
+    const { notes, isCopy } = await readEndNotes(this.place)
+    if (isCopy && !this.isRestored) throw copyError(this.place)
     for (const note of notes) {
       const { no, bytes } = note.log
       const log = this.chain.find((each) => each.no === no)
@@ -308,12 +310,6 @@ export class StorageFolder {
         `${what}, but it had ${bytes} bytes`,
       )
     }
-  }
-
-  async #readNotes(): Promise<readonly EndNote[]> {
-    const { notes, isCopy } = await readEndNotes(this.place)
-    this.#isCopy = isCopy
-    return notes
   }
 
   #fallsShortOf(note: EndNote, mark: MarkEntry | undefined): boolean {
@@ -442,6 +438,8 @@ export class StorageFolder {
     const losses = this.#losses
     await this.#rewriting
     await this.verify()
+    if (this.#ownedAt !== losses) await removeCopiedNotes(this.place)
+    this.#ownedAt = losses
     const previous = this.chain.at(-1)
     const no = previous === undefined ? (this.snapshot?.no ?? 0) : previous.no + 1
     const path = this.pathOf(no, 'log')
@@ -502,9 +500,6 @@ export class StorageFolder {
       await disk.remove(temporary).catch(() => {})
       throw error
     }
-    // If this fails, the next notes replace them.
-    if (this.#isCopy) await removeEndNotes(this.place).catch(() => {})
-    this.#isCopy = false
   }
 
   /** Call before a snapshot replaces files that must be kept. That also holds after a crash. */

@@ -267,6 +267,48 @@ t.test('a forced member uses the tail first, unless that has failed', async (t) 
   t.ok(isForced(after({ type: 'tail-checked', tail: undefined })), 'an unreadable tail')
 })
 
+const read = { type: 'kept', kept: formerRecord }
+const partial = (frames) => ({
+  type: 'recovered',
+  stored: recovered({ frames, isComplete: false }),
+})
+const laterTail = tailChecked({ end: { epoch: 101, frames: 52 } })
+const salvaging = (over = {}) =>
+  new Core(a, starting({ stored: unusable(), twoCopies, kept: formerRecord, ...over })).apply(
+    ...[force, partial(50), read],
+  )
+
+t.test('a salvaged log fetches the tail, and then continues by the same force', async (t) => {
+  for (const over of [{}, { peer: peer(voter(shorter)) }]) {
+    const core = salvaging(over).apply(laterTail)
+    t.ok(core.last('fetch-tail'))
+    core.apply(partial(52), laterTail, read)
+    const { purpose, record } = core.state.claim
+    t.strictSame([purpose.cause, record.history === history], ['forced', false])
+    core.apply({ type: 'granted', claim: record.claim })
+    t.strictSame([core.state.role, core.state.twoCopies], ['primary', twoCopies])
+  }
+})
+
+for (const [name, events] of Object.entries({
+  'is cancelled': [{ type: 'force-cancelled' }],
+  'finds a primary at the witness': [tailChecked({ silenceMs: 0 })],
+  'cannot fetch the tail': [laterTail, partial(50)],
+})) {
+  t.test(`a salvaged log is not elected after a force that ${name}`, async (t) => {
+    const core = salvaging().apply(...events, timer('election'), tailChecked(), read)
+    t.strictSame([core.last('claim'), awaitsTail(core.state)], [undefined, false])
+    t.ok(core.apply(force, read, tailChecked(), read).last('claim'))
+  })
+}
+
+t.test('a salvaged log follows no primary that the record has replaced', async (t) => {
+  const core = salvaging().apply({ type: 'force-cancelled' }, { type: 'kept', kept: peersRecord })
+  const primaryIn = (epoch) => heard(primaryPresence({ epoch, mode: 'solo', hasTwoCopies: true }))
+  t.equal(core.apply(primaryIn(baseEpoch)).state.role, 'starting')
+  t.equal(core.apply(primaryIn(peersRecord.epoch)).state.role, 'loading')
+})
+
 t.test('the tail does not elect a member that has given way to its peer', async (t) => {
   const gaveWay = recovered({ epoch: epochOf(102), hasGivenWay: true })
   const solo = recovered({ frames: 60, isSolo: true })

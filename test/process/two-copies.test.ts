@@ -12,6 +12,7 @@ import {
   rmSync,
   statSync,
   truncateSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from 'hotpair/client'
@@ -494,6 +495,63 @@ for (const isInPlace of [false, true]) {
     t.equal(await client.call('add'), 4, 'it votes again once it has joined')
   })
 }
+
+t.test('one force continues a copy with the calls of the tail, in a new history', async (t) => {
+  const { pair, client, primary, standby } = await open(t, { timing: shortTiming })
+  await pair.kill(standby)
+  await client.call('add')
+  await pair.kill(primary)
+  copyOf(join(pair.diskOf(standby), 'storage'))()
+  pair.start(standby)
+  await eventually(() => pair.faultCodes.includes('ERR_HOTPAIR_STORAGE_DAMAGED'), 'the fault')
+  const force = () =>
+    pair
+      .client(standby)
+      .switchover({ to: standby, force: true }, 30_000)
+      .catch((error) => {
+        // The witness must not have heard the primary for a window.
+        if (!/just heard a primary/.test(error.message)) throw error
+      })
+  await eventually(force, 'the force')
+  t.ok(pair.faultCodes.includes('ERR_HOTPAIR_STORAGE_LOSS'))
+  t.equal(await client.query('count'), 1)
+})
+
+t.test('a member that joins beside copied notes counts at once', async (t) => {
+  const { pair, client, standby } = await open(t)
+  const folder = join(pair.diskOf(standby), 'storage')
+  await pair.stop(standby)
+  copyOf(folder)()
+  for (const name of readdirSync(folder)) if (/^\d/.test(name)) rmSync(join(folder, name))
+  pair.start(standby)
+  await pair.untilPaired()
+  await client.call('add')
+  await pair.kill([...ids, 'witness'])
+  for (const id of ids) pair.start(id)
+  t.equal(await client.call('add'), 2)
+})
+
+t.test('the primary reports a copy that appears under a running witness', async (t) => {
+  const { pair, primary } = await open(t)
+  const folder = join(pair.folder, 'witness')
+  const path = join(
+    folder,
+    readdirSync(folder).find((name) => name.endsWith('.identity')),
+  )
+  const text = readFileSync(path)
+  const putBack = () => {
+    writeFileSync(`${path}.copy`, text)
+    renameSync(`${path}.copy`, path)
+  }
+  // A renewal that is under way may replace the copy.
+  const { problems } = await pair.untilStatus(primary, (status) => {
+    putBack()
+    return hasProblem('tail-failing')(status)
+  })
+  t.match(problems.find(({ kind }) => kind === 'tail-failing').message, /files are a copy/)
+  rmSync(path)
+  await pair.untilStatus(primary, (status) => !hasProblem('tail-failing')(status))
+})
 
 t.test('moved folders count again once their notes are deleted', async (t) => {
   const { pair, client, primary, standby } = await open(t)

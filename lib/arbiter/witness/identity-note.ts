@@ -43,13 +43,10 @@ export class IdentityNote {
       throw new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', message, { cause })
     })
     if (found === 'missing') await this.create()
-    // The former process may have ended before it renewed the note.
-    else if (found === 'original') this.onChange()
-    else {
-      const remedy = `If you have moved them from a stopped witness, delete ${this.#path}. Otherwise restart the witness without this pair's files`
-      const message = `the pair's files are a copy, which may lack answered calls. ${remedy}`
-      throw new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', message)
-    }
+    if (found !== 'copy') return
+    const remedy = `If you have moved them from a stopped witness, delete ${this.#path}. Otherwise restart the witness without this pair's files`
+    const message = `the pair's files are a copy, which may lack answered calls. ${remedy}`
+    throw new PairError('ERR_HOTPAIR_ARBITER_UNREACHABLE', message)
   }
 
   /** Takes the files for the originals. Never rejects. */

@@ -52,7 +52,10 @@ export class TailKeeper {
    * neither it nor the tail may be used.
    */
   async onLoaded(record: ArbiterRecord | undefined): Promise<void> {
-    if (hasTail(record)) await this.#identity.assertOriginal()
+    if (!hasTail(record)) return
+    await this.#identity.assertOriginal()
+    // The former process may have ended before it renewed the note.
+    this.#identity.onChange()
   }
 
   /** Rejects with `ERR_HOTPAIR_ARBITER_UNREACHABLE` if the disk fails. */
@@ -162,10 +165,11 @@ export class TailKeeper {
     await this.#discard()
   }
 
-  /** Damage must be found while the primary can still report it. An epoch's first writes do not wait. */
+  /** Damage or a copy must be found while the primary can still report it. An epoch's first writes do not wait. */
   async #scrub(): Promise<void> {
     const now = this.#options.clock.now()
     if (now - this.#scrubbedAt < scrubEveryMs) return
+    await this.#identity.assertOriginal()
     this.#scrubbedAt = now
     await this.#files.scrub().catch((error) => this.#onError(error))
   }

@@ -40,7 +40,7 @@ interface Voter extends Ballot {
 
 /** Call after every event of a member with two copies. */
 export function runElection(state: State, event: Event, config: CoreConfig): Transition<State> {
-  const left = chain(leaveEpoch(state, config), (next) =>
+  const left = chain(leaveEpoch(withoutSalvage(state), config), (next) =>
     next.role === 'fenced' && !next.isHalted && !next.isForced
       ? startAgain(next, event, config)
       : stay(next),
@@ -50,6 +50,13 @@ export function runElection(state: State, event: Event, config: CoreConfig): Tra
     if (next.election === undefined) return beginElection(next, event, config)
     return isCandidate(next) ? campaign(next, event, config) : stay(next)
   })
+}
+
+function withoutSalvage(state: State): State {
+  const isCurrent = state.role === 'primary' || state.role === 'standby'
+  if (!state.twoCopies?.isSalvaged || !isCurrent) return state
+  const { isSalvaged: _, ...twoCopies } = state.twoCopies
+  return { ...state, twoCopies }
 }
 
 /** Without the witness, only a vote can end an epoch in which both were in sync. */
@@ -184,17 +191,20 @@ function patienceOf({ peer, stored }: Candidate, config: CoreConfig): number {
 /** Whether the tail may still continue this log. A forced start would discard its calls. */
 export function awaitsTail(state: State): boolean {
   if (!isCandidate(state) || !usesTail(state) || state.outage !== undefined) return false
-  const { tail, tried } = state.election
+  const { tail, tried, isForced } = state.election
+  if (state.twoCopies?.isSalvaged && !isForced) return false
   return tail === undefined && !(tried && comparePoints(tried, state.stored) === 0)
 }
 
 /** An operator has said that the peer will not start. */
-export function stopWaiting(state: Candidate, config: CoreConfig): Transition<State> {
+export function stopWaiting(state: Candidate, config: CoreConfig): Candidate {
   const windows = Math.max(state.election.windows, windowsToListen(config))
-  return stay({ ...state, election: { ...state.election, windows } })
+  const force = state.twoCopies?.isSalvaged && { isForced: true, checked: undefined }
+  return { ...state, election: { ...state.election, windows, ...force } }
 }
 
 function mayUseTail(state: Candidate): boolean {
+  if (state.twoCopies?.isSalvaged && !awaitsTail(state)) return false
   return usesTail(state) && state.claim === undefined && state.outage === undefined
 }
 
@@ -209,12 +219,15 @@ export function onTailChecked(
   const next: Candidate = { ...state, election: { ...state.election, tail: found } }
   const record = arbiterRecord(state)
   const isDue = state.election.windows >= patienceOf(state, config)
-  if (!tail || !record || !isDue || isPrimaryAlive(state, { record, tail }, config))
-    return stay(next)
+  if (!tail || !record || !isDue) return stay(next)
+  if (isPrimaryAlive(state, { record, tail }, config)) return stay(withoutForce(next))
   const { history, epoch, frames } = state.stored
   const tried: Candidate = { ...next, election: { ...next.election, tried: { epoch, frames } } }
   if (tail.isOpen && comparePoints(tail.end, state.stored) > 0)
     return go({ ...tried, stored: recovering }, { type: 'fetch-tail' })
+  // A salvaged log is never elected. The force continues it, in a new history.
+  if (state.twoCopies?.isSalvaged)
+    return go({ ...withoutForce(tried), isForced: true }, { type: 'read-arbiter' })
   // Without the tail, only the record's primary is known to have everything.
   const isOwn = record.inSync.every(({ member }) => member === config.self)
   const isSufficient = tail.isOpen || (isOwn && (diskEpochOf(record.claim) ?? 0) <= epoch)
@@ -228,6 +241,12 @@ export function onTailChecked(
     claimed,
     event,
   )
+}
+
+/** Ends the wait of a force for the tail. */
+export function withoutForce(state: StartingState): StartingState {
+  const { election } = state
+  return election?.isForced ? { ...state, election: { ...election, isForced: false } } : state
 }
 
 /**

@@ -34,7 +34,7 @@ import {
   withoutWaiver,
   withWaiver,
 } from '../transition.js'
-import { awaitsTail, isCandidate, stopWaiting } from './election.js'
+import { awaitsTail, isCandidate, stopWaiting, withoutForce } from './election.js'
 import { beginFromState } from './fenced.js'
 import { awaitsConsent, continueUnclaimed } from './outage.js'
 import { beginAsFirst, recovering } from './starting.js'
@@ -50,7 +50,10 @@ export function onForceAsked(state: State, event: Event, config: CoreConfig): Tr
   // Before `opened`, nothing says yet that the files are unread.
   if (config.hasStorage && state.role === 'starting' && !state.stored) return stay(state)
   if (state.role === 'starting' && state.stored?.kind === 'unusable') {
-    const next: StartingState = { ...state, stored: recovering, isForced: true }
+    const marked = state.twoCopies && {
+      twoCopies: { ...state.twoCopies, isSalvaged: true as const },
+    }
+    const next: StartingState = { ...state, ...marked, stored: recovering, isForced: true }
     return go(next, { type: 'recover', isSalvaging: true })
   }
   if (!config.hasArbiter && isWaiting(state))
@@ -128,7 +131,8 @@ export function resumeForce(state: State, event: Event, config: CoreConfig): Tra
 }
 
 /** Cancels a `force()` that is waiting for the arbiter, so that a late reply starts nothing. */
-export function cancelForce(state: State): Transition<State> {
+export function cancelForce(from: State): Transition<State> {
+  const state = from.role === 'starting' ? withoutForce(from) : from
   return stay('isForced' in state && state.isForced ? { ...state, isForced: false } : state)
 }
 
@@ -140,7 +144,8 @@ export function claimForced(
 ): Transition<State> {
   const next: Waiting | InSync = { ...state, isForced: false }
   if (next.claim !== undefined || mayPeerBePrimary(next, config)) return stay(next)
-  if (isCandidate(next) && awaitsTail(next)) return stopWaiting(next, config)
+  const fetching = isCandidate(next) ? stopWaiting(next, config) : undefined
+  if (fetching && awaitsTail(fetching)) return stay(fetching)
   if (isWaiting(next)) {
     const record = forcedRecord(next, event, config)
     return claim(next, { type: 'begin', cause: 'forced' }, record, event)

@@ -130,6 +130,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'vote-not-stored': {
     breaks: 'S2',
+    firstSeed: 18,
     mode: 'copies',
     wraps: changing((event) => (event.type === 'opened' ? { ...event, vote: undefined } : event)),
   },
@@ -175,7 +176,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'empty-member-follows-anyone': {
     breaks: 'S13',
-    firstSeed: 68,
+    firstSeed: 153,
     ...inState((state) =>
       state.stored?.kind === 'empty' && state.peer?.presence.role === 'primary'
         ? { ...state, stored: { kind: 'recovered', epoch: 0, frames: 0 } }
@@ -213,7 +214,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   'lost-tail-grants': { breaks: 'S2', firstSeed: 36, ...opensClosedTail(() => true) },
   'partial-tail-grants': {
     breaks: 'S2',
-    firstSeed: 50,
+    firstSeed: 85,
     ...opensClosedTail(({ isWritable }) => isWritable),
   },
   'solo-restores-record': {
@@ -235,6 +236,14 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     },
   },
   'copied-tail-counts': { breaks: 'S2', firstSeed: 5, ...inWitness('onLoaded', async () => {}) },
+  'salvaged-log-counts': {
+    breaks: 'S2',
+    firstSeed: 30,
+    ...inState((state) => {
+      const { isSalvaged, ...twoCopies } = state.twoCopies ?? {}
+      return isSalvaged ? { ...state, twoCopies } : state
+    }),
+  },
   'no-end-note': {
     breaks: 'S2',
     firstSeed: 5,

@@ -84,16 +84,28 @@ export class Losses {
     if (mode === 'paired, then solo') await this.#runSolo()
     await all.serves(3)
     const how = dice.oneOf('revert', 'revert', 'overwrite')
-    // TWO-COPIES.md: "a copy from the last second before a crash that overwrites the files in place"
+    // TWO-COPIES.md: "a copy that overwrites the files in place, if it lacks only calls of the last second before a crash"
     if (how === 'overwrite') await world.run(1_500)
     for (const each of parties) this.#stop(each)
     this.#spoil(party, how, image)
     if (party === 'witness') putRecordBack()
     const two = [party, parties.find((each) => !holders.includes(each))]
+    if (two[1] === 'witness' && dice.oneOf(false, true)) await this.#cancelForce(party)
     if (party !== 'witness') return await this.#tempt(...two)
     for (const each of two) all.repair(each)
     await world.run(3_500)
     await this.#replaceWitness()
+  }
+
+  /** A force of the copy gives up during the salvage, so the copy must not count afterwards. */
+  async #cancelForce(id): Promise<void> {
+    const world = this.#world
+    for (const party of [id, 'witness']) this.#parties.repair(party)
+    const member = world.pair.member(id)
+    if (!(await world.until(() => member.state.stored?.kind === 'unusable', 3_000))) return
+    world.note(`force ${id}, and cancel that`)
+    for (const type of ['force-asked', 'force-cancelled'])
+      member.act(() => member.runtime.post({ type }))
   }
 
   /** The members continue beside a witness that refuses its files, until an operator removes those. */
