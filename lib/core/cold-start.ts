@@ -359,7 +359,7 @@ export function mayOverrulePeer(state: State, config: CoreConfig | undefined): b
   const needsPeersLog = isBackupHeld(state) || (config && needsVote(state, config.self))
   if (needsPeersLog && isPeerWithoutLog(state)) return true
   // The tail may be unusable, and no vote can replace it. The witness grants at most one claim.
-  const lacksVote = state.twoCopies?.isSalvaged || !state.peer?.presence.ballot
+  const lacksVote = state.twoCopies?.salvaged !== undefined || !state.peer?.presence.ballot
   const needsTail = isBackupHeld(state) || (usesTail(state) && lacksVote)
   if (needsTail && state.outage === undefined) return true
   if (own.kind !== 'empty' && areDisksBehindRecords(state)) return true

@@ -92,8 +92,8 @@ export interface TwoCopies {
   readonly vote: Epoch
   /** An operator lets this primary commit on its own disk, until it pairs. */
   readonly isWaived?: true
-  /** A force has made its unusable log readable. That may lack committed frames, until it serves or pairs. */
-  readonly isSalvaged?: true
+  /** The log that a force has salvaged. It counts as this again without a force, until the member serves or pairs. */
+  readonly salvaged?: UnusableState
   /** It has stepped down because it could not commit, so its peer gets the first chance. */
   readonly isYielding?: true
   /**
@@ -116,7 +116,9 @@ export interface Election {
   /** Its vote in this election, which may not be on the disk yet. */
   readonly vote?: Epoch
   /** The force of a salvaged log waits for the tail. */
-  readonly isForced?: boolean
+  readonly isForced?: true
+  /** Why such a force has last ended: the witness has heard a primary, or the tail was of no use. */
+  readonly lapse?: 'primary' | 'tail' | undefined
 }
 
 /** A starting member lets its peer continue from `epoch` without a claim (docs/PROTOCOL.md#two-of-three). */
@@ -200,6 +202,8 @@ export interface RecoveredState extends LogEnd {
   readonly isRestored?: true
   /** The member was primary with this state, and has given way to its peer's. */
   readonly hasGivenWay?: true
+  /** With two copies, a force has made it usable. Heartbeats omit this. */
+  readonly isSalvaged?: true
   /** Set if `epoch` stems from a write that a power cut may still undo. Heartbeats omit it. */
   readonly syncedEpoch?: Epoch
 }

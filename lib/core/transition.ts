@@ -142,7 +142,7 @@ function mayFollow(state: State, { presence: { epoch }, hungIn }: PeerView): boo
   if (state.role !== 'starting') return epoch >= state.epoch
   const { stored, kept, twoCopies } = state
   if (stored?.kind === 'recovered' && epoch < stored.epoch) return false
-  if (stored?.kind === 'recovered' && !stored.isRestored && !twoCopies?.isSalvaged) return true
+  if (stored?.kind === 'recovered' && !stored.isRestored && !twoCopies?.salvaged) return true
   return typeof kept === 'object' && epoch >= kept.epoch
 }
 

@@ -15,7 +15,7 @@ import {
   mayBeForced,
 } from '../core/roles/force.js'
 import { awaitsConsent } from '../core/roles/outage.js'
-import type { State as CoreState, StartingState } from '../core/state.js'
+import type { State as CoreState } from '../core/state.js'
 import { isInterrupted } from '../health/readiness.js'
 import { systemClock } from '../runtime/clock.js'
 import { millis } from '../util/branded.js'
@@ -33,6 +33,12 @@ const pollMs = millis(10)
 const overtaken =
   'while the arbiter was being asked, the peer appeared, the record changed or the request was ' +
   'cancelled; check both members before you try again'
+
+const lapses = {
+  primary:
+    'the witness has just heard a primary, or has just started; check both members before you try again',
+  tail: "the witness's log tail may have later calls, but this member cannot fetch them; force it again to give them up",
+}
 
 export async function force<State>(
   { host, isObserver, untilPrimaryAbove }: ForceTarget<State>,
@@ -124,24 +130,18 @@ async function untilRestored<State>(
 function hasLapsed(state: CoreState, fromEpoch: number): boolean {
   if (state.role === 'stopped') return false
   if (state.role === 'primary' && state.epoch > fromEpoch) return false
-  if (state.role === 'starting' && state.election?.isForced && needsTail(state)) return false
+  if (state.role === 'starting' && state.election?.isForced) return false
   return state.claim === undefined && !('isForced' in state && state.isForced)
 }
 
-function needsTail(state: StartingState): boolean {
-  return (state.election !== undefined && isDiskInTheWay(state)) || awaitsTail(state)
-}
-
 function lapseOf(state: CoreState): string {
-  if (state.role !== 'starting') return overtaken
-  if (needsTail(state))
+  if (state.role !== 'starting' || state.election === undefined) return overtaken
+  if (state.stored?.kind === 'recovering' || awaitsTail(state))
     return "the witness's log tail may have later calls; this member continues from it by itself once no primary writes to it"
-  const { isForced } = state.election ?? {}
-  if (isForced === false && state.peer?.condition !== 'alive')
-    return 'the witness has just heard a primary, or has just started; check both members before you try again'
-  return isForced && state.outage === undefined
-    ? "the witness's log tail may have later calls, but this member cannot fetch them; force it again to give them up"
-    : overtaken
+  if (state.outage !== undefined)
+    return 'the witness is unreachable; start it, or stop the peer and try again'
+  const { lapse } = state.election
+  return lapse === undefined ? overtaken : lapses[lapse]
 }
 
 function refusal({ role }: CoreState, reason: string): PairError {

@@ -54,6 +54,8 @@ const revocations = { isSolo: 'not-solo', isComplete: 'not-complete' } as const
 export const restoredName = 'restored'
 /** An empty file of this name says that the files before the newest snapshot must be set aside. */
 const setAsideName = 'set-aside'
+/** An empty file of this name says that the files continue a salvaged log, which has begun no epoch. */
+const salvagedName = 'salvaged'
 
 export interface StorageFile extends NotedFile {
   readonly path: string
@@ -95,6 +97,8 @@ export class StorageFolder {
   #hasSetAsideFile = false
   /** The count of losses at which the folder was known to have no copied notes. */
   #ownedAt: number | undefined
+  /** With two copies. `unmarked`: nothing has been written since, so the files still show the damage. */
+  #salvage: 'unmarked' | 'marked' | undefined
   #pruning: Promise<unknown> | undefined
   /** See `beforeNextLog`. */
   #rewriting: Promise<unknown> | undefined
@@ -132,6 +136,10 @@ export class StorageFolder {
 
   get isEmpty(): boolean {
     return this.snapshot === undefined && this.segments.length === 0
+  }
+
+  get isSalvaged(): boolean {
+    return this.#salvage !== undefined && this.place.copies === 2 && !this.isRestored
   }
 
   get isRestored(): boolean {
@@ -198,6 +206,7 @@ export class StorageFolder {
       if (names.includes(name)) this.#revoked.add(name)
     }
     this.#hasSetAsideFile = names.includes(setAsideName)
+    this.#salvage = names.includes(salvagedName) ? 'marked' : undefined
   }
 
   async #readStart(path: string, reader: FileReader): Promise<Pick<Segment, 'link' | 'writer'>> {
@@ -297,6 +306,8 @@ export class StorageFolder {
   async checkEnd(): Promise<void> {
     const { notes, isCopy } = await readEndNotes(this.place)
     if (isCopy && !this.isRestored) throw copyError(this.place)
+    if (this.#salvage === 'marked' && this.isSalvaged)
+      throw damageError(join(this.place.folder, salvagedName), 0, 'a force has not finished')
     for (const note of notes) {
       const { no, bytes } = note.log
       const log = this.chain.find((each) => each.no === no)
@@ -438,6 +449,7 @@ export class StorageFolder {
     const losses = this.#losses
     await this.#rewriting
     await this.verify()
+    if (this.#salvage === 'unmarked') await this.#markSalvage()
     if (this.#ownedAt !== losses) await removeCopiedNotes(this.place)
     this.#ownedAt = losses
     const previous = this.chain.at(-1)
@@ -489,6 +501,7 @@ export class StorageFolder {
     const temporary = `${path}.${head.incarnation.toString(36)}.tmp`
     const losses = this.#losses
     await this.verify()
+    if (this.#salvage === 'unmarked') await this.#markSalvage()
     try {
       await write(temporary)
       await this.verify(losses)
@@ -561,6 +574,23 @@ export class StorageFolder {
     await this.reclaim()
     this.#revoked.add(revocations[flag])
     await this.#createEmptyFile(revocations[flag])
+  }
+
+  /** Call when a force has salvaged the log. A start still finds it damaged, until `endSalvage`. */
+  beginSalvage(): void {
+    if (this.place.copies === 2) this.#salvage ??= 'unmarked'
+  }
+
+  /** Call when the member begins an epoch, or has its primary's state. */
+  endSalvage(): void {
+    if (this.#salvage === 'marked') this.#revoked.add(salvagedName)
+    this.#salvage = undefined
+  }
+
+  async #markSalvage(): Promise<void> {
+    await this.#createEmptyFile(salvagedName)
+    if (this.#salvage === undefined) this.#revoked.add(salvagedName)
+    else this.#salvage = 'marked'
   }
 
   async #createEmptyFile(name: string): Promise<void> {

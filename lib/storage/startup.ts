@@ -159,6 +159,7 @@ export class Startup<State> {
 
   onEpoch(): void {
     this.#isOffered = false
+    this.#parts.folder.endSalvage()
   }
 
   cancel(): void {
@@ -253,6 +254,7 @@ export class Startup<State> {
     this.#phase = { type: 'done' }
     this.#progressTimer?.clear()
     flags.onRecovered(folder.validFlags(recovery.flags), folder.provenFlags)
+    if (recovery.isSalvaged) folder.beginSalvage()
     log.keepFiles(recovery.isSalvaged || player.mismatch !== undefined)
     log.resume({ epoch: replica.epoch, frameEpoch: player.frameEpoch, frames: replica.frames })
     replica.ledger.store()
@@ -291,6 +293,7 @@ export class Startup<State> {
       ...((isSolo || areAccepted) && { areAccepted: true }),
       ...(isClosed && { isClosed }),
       ...(flags.isDormant && folder.isRestored && { isRestored: true }),
+      ...(folder.isSalvaged && { isSalvaged: true }),
       ...(syncedEpoch < replica.epoch && { syncedEpoch }),
     })
   }

@@ -487,6 +487,7 @@ export class Storage<State> implements StoragePort<State> {
     hasOrphans: boolean,
   ): void {
     this.#startup.cancel()
+    this.folder.endSalvage()
     this.#flags.beginEpoch(false, mode)
     this.#flags.isWithholding = false
     this.#isAfterCrash = false

@@ -270,7 +270,7 @@ t.test('a forced member uses the tail first, unless that has failed', async (t) 
 const read = { type: 'kept', kept: formerRecord }
 const partial = (frames) => ({
   type: 'recovered',
-  stored: recovered({ frames, isComplete: false }),
+  stored: recovered({ frames, isComplete: false, isSalvaged: true }),
 })
 const laterTail = tailChecked({ end: { epoch: 101, frames: 52 } })
 const salvaging = (over = {}) =>
@@ -290,20 +290,45 @@ t.test('a salvaged log fetches the tail, and then continues by the same force', 
   }
 })
 
-for (const [name, events] of Object.entries({
-  'is cancelled': [{ type: 'force-cancelled' }],
-  'finds a primary at the witness': [tailChecked({ silenceMs: 0 })],
-  'cannot fetch the tail': [laterTail, partial(50)],
-})) {
-  t.test(`a salvaged log is not elected after a force that ${name}`, async (t) => {
-    const core = salvaging().apply(...events, timer('election'), tailChecked(), read)
-    t.strictSame([core.last('claim'), awaitsTail(core.state)], [undefined, false])
-    t.ok(core.apply(force, read, tailChecked(), read).last('claim'))
+const cancel = { type: 'force-cancelled' }
+const witnessDown = { type: 'arbiter-reach', isReachable: false }
+for (const [name, lapse, ...events] of [
+  ['is cancelled', undefined, cancel],
+  ['is cancelled during the fetch', undefined, laterTail, cancel, partial(52)],
+  ['loses the witness', undefined, witnessDown],
+  ['finds a primary at the witness', 'primary', tailChecked({ silenceMs: 0 })],
+  ['cannot fetch the tail', 'tail', laterTail, partial(50)],
+  ['cannot read the tail', 'tail', { type: 'tail-checked', tail: undefined }],
+]) {
+  t.test(`a salvaged log is unusable again after a force that ${name}`, async (t) => {
+    const core = salvaging().apply(...events, { ...witnessDown, isReachable: true })
+    core.apply(timer('election'), tailChecked(), read)
+    t.strictSame([core.last('claim'), core.state.election.lapse], [undefined, lapse])
+    t.strictSame(core.last('announce').presence.stored, unusable())
+    core.apply(force, partial(50), read, laterTail)
+    t.equal(core.state.stored.kind, 'recovering', 'the next force tries the tail again')
+    core.apply(partial(50), read)
+    t.equal(
+      core.last('claim') !== undefined,
+      lapse === 'tail',
+      'only a repeated failure gives it up',
+    )
   })
 }
 
+t.test('files that an operator brings after a failed force count', async (t) => {
+  const core = salvaging().apply(cancel, { type: 'disk-changed' })
+  t.ok(core.apply({ type: 'recovered', stored: recovered() }, tailChecked()).last('claim'))
+})
+
+t.test('a force that its peer overtakes leaves the log unusable', async (t) => {
+  const core = new Core(a, starting({ stored: unusable(), twoCopies, kept: formerRecord }))
+  core.apply(force, heard(voter(longer)), partial(50))
+  t.strictSame([core.state.stored, core.last('claim')], [unusable(), undefined])
+})
+
 t.test('a salvaged log follows no primary that the record has replaced', async (t) => {
-  const core = salvaging().apply({ type: 'force-cancelled' }, { type: 'kept', kept: peersRecord })
+  const core = salvaging().apply({ type: 'kept', kept: peersRecord })
   const primaryIn = (epoch) => heard(primaryPresence({ epoch, mode: 'solo', hasTwoCopies: true }))
   t.equal(core.apply(primaryIn(baseEpoch)).state.role, 'starting')
   t.equal(core.apply(primaryIn(peersRecord.epoch)).state.role, 'loading')

@@ -29,6 +29,7 @@ import type {
 import { chain, fence, go, hasSteppedDown, recordOf, soloPrimary, stay } from '../transition.js'
 import { prepareVote } from './new-witness.js'
 import { stepDownAndFence } from './primary.js'
+import { continueForce, settleSalvage, withoutForce } from './salvage.js'
 import { becomePrimary, decideFromPeer, firstEpoch, recovering, startAgain } from './starting.js'
 
 type Candidate = StartingState & { readonly stored: RecoveredState; readonly election: Election }
@@ -40,7 +41,8 @@ interface Voter extends Ballot {
 
 /** Call after every event of a member with two copies. */
 export function runElection(state: State, event: Event, config: CoreConfig): Transition<State> {
-  const left = chain(leaveEpoch(withoutSalvage(state), config), (next) =>
+  const settled = chain(settleSalvage(state, awaitsTail(state)), (next) => leaveEpoch(next, config))
+  const left = chain(settled, (next) =>
     next.role === 'fenced' && !next.isHalted && !next.isForced
       ? startAgain(next, event, config)
       : stay(next),
@@ -50,13 +52,6 @@ export function runElection(state: State, event: Event, config: CoreConfig): Tra
     if (next.election === undefined) return beginElection(next, event, config)
     return isCandidate(next) ? campaign(next, event, config) : stay(next)
   })
-}
-
-function withoutSalvage(state: State): State {
-  const isCurrent = state.role === 'primary' || state.role === 'standby'
-  if (!state.twoCopies?.isSalvaged || !isCurrent) return state
-  const { isSalvaged: _, ...twoCopies } = state.twoCopies
-  return { ...state, twoCopies }
 }
 
 /** Without the witness, only a vote can end an epoch in which both were in sync. */
@@ -191,20 +186,18 @@ function patienceOf({ peer, stored }: Candidate, config: CoreConfig): number {
 /** Whether the tail may still continue this log. A forced start would discard its calls. */
 export function awaitsTail(state: State): boolean {
   if (!isCandidate(state) || !usesTail(state) || state.outage !== undefined) return false
-  const { tail, tried, isForced } = state.election
-  if (state.twoCopies?.isSalvaged && !isForced) return false
+  const { tail, tried } = state.election
   return tail === undefined && !(tried && comparePoints(tried, state.stored) === 0)
 }
 
 /** An operator has said that the peer will not start. */
-export function stopWaiting(state: Candidate, config: CoreConfig): Candidate {
+export function stopWaiting(state: Candidate, config: CoreConfig): Transition<State> {
   const windows = Math.max(state.election.windows, windowsToListen(config))
-  const force = state.twoCopies?.isSalvaged && { isForced: true, checked: undefined }
-  return { ...state, election: { ...state.election, windows, ...force } }
+  const force = state.twoCopies?.salvaged && { isForced: true as const }
+  return stay({ ...state, election: { ...state.election, windows, ...force } })
 }
 
 function mayUseTail(state: Candidate): boolean {
-  if (state.twoCopies?.isSalvaged && !awaitsTail(state)) return false
   return usesTail(state) && state.claim === undefined && state.outage === undefined
 }
 
@@ -220,14 +213,12 @@ export function onTailChecked(
   const record = arbiterRecord(state)
   const isDue = state.election.windows >= patienceOf(state, config)
   if (!tail || !record || !isDue) return stay(next)
-  if (isPrimaryAlive(state, { record, tail }, config)) return stay(withoutForce(next))
+  if (isPrimaryAlive(state, { record, tail }, config)) return stay(withoutForce(next, 'primary'))
   const { history, epoch, frames } = state.stored
   const tried: Candidate = { ...next, election: { ...next.election, tried: { epoch, frames } } }
   if (tail.isOpen && comparePoints(tail.end, state.stored) > 0)
     return go({ ...tried, stored: recovering }, { type: 'fetch-tail' })
-  // A salvaged log is never elected. The force continues it, in a new history.
-  if (state.twoCopies?.isSalvaged)
-    return go({ ...withoutForce(tried), isForced: true }, { type: 'read-arbiter' })
+  if (state.election.isForced) return continueForce(tried)
   // Without the tail, only the record's primary is known to have everything.
   const isOwn = record.inSync.every(({ member }) => member === config.self)
   const isSufficient = tail.isOpen || (isOwn && (diskEpochOf(record.claim) ?? 0) <= epoch)
@@ -241,12 +232,6 @@ export function onTailChecked(
     claimed,
     event,
   )
-}
-
-/** Ends the wait of a force for the tail. */
-export function withoutForce(state: StartingState): StartingState {
-  const { election } = state
-  return election?.isForced ? { ...state, election: { ...election, isForced: false } } : state
 }
 
 /**

@@ -34,9 +34,10 @@ import {
   withoutWaiver,
   withWaiver,
 } from '../transition.js'
-import { awaitsTail, isCandidate, stopWaiting, withoutForce } from './election.js'
+import { awaitsTail, isCandidate, stopWaiting } from './election.js'
 import { beginFromState } from './fenced.js'
 import { awaitsConsent, continueUnclaimed } from './outage.js'
+import { withoutForce, withSalvage } from './salvage.js'
 import { beginAsFirst, recovering } from './starting.js'
 
 type Waiting = StartingState | FencedState
@@ -50,10 +51,7 @@ export function onForceAsked(state: State, event: Event, config: CoreConfig): Tr
   // Before `opened`, nothing says yet that the files are unread.
   if (config.hasStorage && state.role === 'starting' && !state.stored) return stay(state)
   if (state.role === 'starting' && state.stored?.kind === 'unusable') {
-    const marked = state.twoCopies && {
-      twoCopies: { ...state.twoCopies, isSalvaged: true as const },
-    }
-    const next: StartingState = { ...state, ...marked, stored: recovering, isForced: true }
+    const next = { ...withSalvage(state, state.stored), stored: recovering, isForced: true }
     return go(next, { type: 'recover', isSalvaging: true })
   }
   if (!config.hasArbiter && isWaiting(state))
@@ -144,8 +142,7 @@ export function claimForced(
 ): Transition<State> {
   const next: Waiting | InSync = { ...state, isForced: false }
   if (next.claim !== undefined || mayPeerBePrimary(next, config)) return stay(next)
-  const fetching = isCandidate(next) ? stopWaiting(next, config) : undefined
-  if (fetching && awaitsTail(fetching)) return stay(fetching)
+  if (isCandidate(next) && awaitsTail(next)) return stopWaiting(next, config)
   if (isWaiting(next)) {
     const record = forcedRecord(next, event, config)
     return claim(next, { type: 'begin', cause: 'forced' }, record, event)

@@ -58,6 +58,7 @@ import {
   soloPrimary,
   stay,
 } from '../transition.js'
+import { countLog } from './salvage.js'
 import { refuseSwitchover } from './switchover.js'
 
 type BeginCause = 'draw-won' | 'first-up' | 'forced' | 'recovered'
@@ -177,10 +178,11 @@ export function onRecovered(
 ): Transition<State> {
   if (state.role !== 'starting' || state.stored?.kind !== 'recovering') return stay(state)
   const hasGivenWay = state.hasGivenWay && event.stored.kind === 'recovered'
-  const stored = hasGivenWay ? { ...event.stored, hasGivenWay } : event.stored
-  const highest = epochOf(Math.max(state.highest, 'epoch' in stored ? stored.epoch : 0))
+  const found = hasGivenWay ? { ...event.stored, hasGivenWay } : event.stored
+  const highest = epochOf(Math.max(state.highest, 'epoch' in found ? found.epoch : 0))
+  const counted = countLog(state, found)
   const listening = listen(
-    { ...state, ...checkAgainstFolder(state, stored, config), highest },
+    { ...counted, ...checkAgainstFolder(state, counted.stored, config), highest },
     config,
   )
   const timer = config.hasArbiter ? [recoveryTimer(config)] : []

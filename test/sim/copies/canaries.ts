@@ -240,8 +240,8 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     breaks: 'S2',
     firstSeed: 30,
     ...inState((state) => {
-      const { isSalvaged, ...twoCopies } = state.twoCopies ?? {}
-      return isSalvaged ? { ...state, twoCopies } : state
+      const { salvaged, ...twoCopies } = state.twoCopies ?? {}
+      return salvaged ? { ...state, twoCopies } : state
     }),
   },
   'no-end-note': {

@@ -169,7 +169,8 @@ export class Losses {
     const world = this.#world
     const disk = world.disks[peerOf(id)]
     world.note(`${peerOf(id)}: unmount the disk`)
-    const mount = disk.unmount()
+    const mount = disk.snapshot()
+    disk.wipe()
     world.start(...ids)
     await world.run(4_000)
     if (world.pair.primary) world.findings.report('S14', 'a backup continues without a force')
@@ -195,9 +196,10 @@ export class Losses {
     const { arbiter, tail } = world
     const putRecordBack = arbiter.copy()
     arbiter.setDown(true)
-    const mount = isMoved ? undefined : tail.disk.unmount()
+    const mount = tail.disk.snapshot()
     if (isMoved) world.useWitness('second witness')
     else {
+      tail.disk.wipe()
       world.loseRecord()
       arbiter.setDown(false)
     }

@@ -123,6 +123,59 @@ t.test('a member continues once a read error of its recovery has passed', async 
   }
 })
 
+t.test('a crash while a force fetches the tail leaves a copied log unusable', async (t) => {
+  const { world, check, serves, end, of } = await open()
+  const disk = world.disks.b
+  const isUnusable = () => of('b').state.stored?.kind === 'unusable'
+  world.kill('b')
+  assert.ok(await serves())
+  world.kill('a')
+  check.onLoss()
+  disk.revert(disk.image())
+  world.start('b')
+  assert.ok(await world.until(isUnusable))
+  await world.run(1_000)
+  const logs = () => [...disk.syncedFiles.keys()].filter((path) => path.endsWith('.log')).length
+  const before = logs()
+  world.force('b')
+  assert.ok(await world.until(() => logs() > before, 3_000, 0.05))
+  assert.equal(of('b').state.claim, undefined)
+  world.cutPower('b')
+  world.start('b')
+  await world.run(4_000)
+  t.ok(isUnusable())
+  world.start('a')
+  assert.ok(await world.until(() => world.pair.isPaired))
+  t.notOk(disk.files.has('/data/salvaged'), 'the join removes the marker')
+  await end()
+  t.same(world.findings.violations, [])
+})
+
+t.test('a copy counts again once it has joined after a cancelled force', async (t) => {
+  const { world, check, serves, end, of } = await open()
+  await world.close('b')
+  assert.ok(await serves())
+  world.kill('a')
+  check.onLoss()
+  world.disks.b.revert(world.disks.b.image())
+  world.start('b')
+  assert.ok(await world.until(() => of('b').state.stored?.kind === 'unusable'))
+  await world.run(1_000)
+  world.force('b')
+  assert.ok(await world.until(() => of('b').state.election?.tried, 3_000, 0.05))
+  of('b').act(() => of('b').runtime.post({ type: 'force-cancelled' }))
+  t.notOk(await serves(3_000))
+  world.start('a')
+  assert.ok(await world.until(() => world.pair.isPaired))
+  assert.ok(await serves())
+  world.arbiter.setDown(true)
+  for (const id of ids) world.cutPower(id)
+  world.start(...ids)
+  t.ok(await serves(), 'it votes')
+  await end()
+  t.same(world.findings.violations, [])
+})
+
 t.test('a force just after a read error has passed salvages nothing', async (t) => {
   const { world, serves, end, of } = await open()
   const { frames } = of('b').server.storage.log.durable
@@ -592,17 +645,17 @@ t.test(
   },
 )
 
-t.test('a restarted primary reports one copy if the tail is an old copy', async (t) => {
+t.test('a restarted primary reports one copy if the witness is rolled back', async (t) => {
   const { world, check, serves, of } = await open()
   world.cutPower('b')
   assert.ok(await serves())
-  const image = world.tail.disk.image()
+  const rollBack = world.tail.disk.snapshot()
   assert.ok(await serves())
   await world.run(300)
   world.kill('a')
   world.arbiter.setDown(true)
   check.onLoss()
-  world.tail.disk.revert(image)
+  rollBack()
   world.arbiter.setDown(false)
   world.start('a')
   t.ok(await serves())

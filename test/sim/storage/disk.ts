@@ -159,12 +159,10 @@ export class SimStorageDisk {
     this.#unsyncedNames = [new Map(this.#names)]
   }
 
-  /** Leaves an empty folder. Returns a function that brings the same files back. */
-  unmount(): () => void {
-    const [image, former] = [this.image(), this.#names]
-    this.wipe()
+  /** Returns a function that rolls the volume back, so that no file is a copy. */
+  snapshot(): () => void {
+    const [image, former] = [this.image(), new Map(this.#names)]
     return () => {
-      this.wipe()
       this.#names = former
       this.overwrite(image)
     }
