@@ -135,11 +135,12 @@ function hasLapsed(state: CoreState, fromEpoch: number): boolean {
 }
 
 function lapseOf(state: CoreState): string {
-  if (state.role !== 'starting' || state.election === undefined) return overtaken
-  if (state.stored?.kind === 'recovering' || awaitsTail(state))
-    return "the witness's log tail may have later calls; this member continues from it by itself once no primary writes to it"
+  if (state.role !== 'starting' || state.twoCopies === undefined) return overtaken
   if (state.outage !== undefined)
     return 'the witness is unreachable; start it, or stop the peer and try again'
+  if (state.election === undefined) return overtaken
+  if (state.stored?.kind === 'recovering' || awaitsTail(state))
+    return "the witness's log tail may have later calls; this member continues from it by itself once no primary writes to it"
   const { lapse } = state.election
   return lapse === undefined ? overtaken : lapses[lapse]
 }
