@@ -105,7 +105,7 @@ export function copyError({ folder }: StoragePlace): PairError {
   return new PairError('ERR_HOTPAIR_STORAGE_DAMAGED', text)
 }
 
-/** Call before the first write of a log, which may follow a state that has replaced the copy. */
+/** Call once another state has replaced the copy, before anything relies on that. */
 export async function removeCopiedNotes(place: StoragePlace): Promise<void> {
   const { disk, folder, copies } = place
   if (copies !== 2 || !(await readEndNotes(place)).isCopy) return

@@ -450,8 +450,7 @@ export class StorageFolder {
     await this.#rewriting
     await this.verify()
     if (this.#salvage === 'unmarked') await this.#markSalvage()
-    if (this.#ownedAt !== losses) await removeCopiedNotes(this.place)
-    this.#ownedAt = losses
+    await this.#removeCopiedNotes(losses)
     const previous = this.chain.at(-1)
     const no = previous === undefined ? (this.snapshot?.no ?? 0) : previous.no + 1
     const path = this.pathOf(no, 'log')
@@ -513,6 +512,12 @@ export class StorageFolder {
       await disk.remove(temporary).catch(() => {})
       throw error
     }
+    await this.#removeCopiedNotes(losses)
+  }
+
+  async #removeCopiedNotes(losses: number): Promise<void> {
+    if (this.#ownedAt !== losses) await removeCopiedNotes(this.place)
+    this.#ownedAt = losses
   }
 
   /** Call before a snapshot replaces files that must be kept. That also holds after a crash. */

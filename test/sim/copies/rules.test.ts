@@ -151,6 +151,23 @@ t.test('a crash while a force fetches the tail leaves a copied log unusable', as
   t.same(world.findings.violations, [])
 })
 
+t.test('a copy counts again as soon as it has paired, without a further write', async (t) => {
+  const { world, check, serves, end, of } = await open()
+  world.isFeeding = false
+  await world.until(() => world.isSettled)
+  world.kill('b')
+  check.onLoss()
+  world.disks.b.revert(world.disks.b.image())
+  world.start('b')
+  assert.ok(await world.until(() => of('b').role === 'standby', 10_000, 0.05))
+  world.arbiter.setDown(true)
+  for (const id of ids) world.cutPower(id)
+  world.start(...ids)
+  world.isFeeding = true
+  t.ok(await serves(), 'it votes')
+  await end()
+})
+
 t.test('a copy counts again once it has joined after a cancelled force', async (t) => {
   const { world, check, serves, end, of } = await open()
   await world.close('b')
