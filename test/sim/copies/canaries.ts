@@ -176,7 +176,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'empty-member-follows-anyone': {
     breaks: 'S13',
-    firstSeed: 153,
+    firstSeed: 162,
     ...inState((state) =>
       state.stored?.kind === 'empty' && state.peer?.presence.role === 'primary'
         ? { ...state, stored: { kind: 'recovered', epoch: 0, frames: 0 } }
