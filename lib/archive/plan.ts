@@ -35,7 +35,7 @@ export interface Plan {
   readonly sections: readonly (Section & { readonly pieces: readonly StoredPiece[] })[]
 }
 
-interface Request {
+export interface PlanRequest {
   readonly at: number
   /** The objects that cannot be used, by key. */
   readonly damaged?: ReadonlyMap<string, Damage>
@@ -47,7 +47,7 @@ interface Request {
 export function sectionsOf(
   catalog: Catalog,
   last: Generation,
-  { at, damaged }: Request,
+  { at, damaged }: PlanRequest,
 ): Section[] {
   const sections: Section[] = []
   let frames = Number.POSITIVE_INFINITY
@@ -67,7 +67,11 @@ export function sectionsOf(
 }
 
 /** Reads no object. Rejects with `Damage` if one is missing or known to be damaged. */
-export async function planOf(catalog: Catalog, last: Generation, request: Request): Promise<Plan> {
+export async function planOf(
+  catalog: Catalog,
+  last: Generation,
+  request: PlanRequest,
+): Promise<Plan> {
   const { store } = catalog
   const found = sectionsOf(catalog, last, request)
   const { snapshot, generation = last } = found[0] ?? {}
@@ -96,7 +100,7 @@ export async function planOf(catalog: Catalog, last: Generation, request: Reques
 async function piecesOf(
   { store }: Catalog,
   { generation, snapshot, frames }: Section,
-  { at, damaged, onBreak }: Request,
+  { at, damaged, onBreak }: PlanRequest,
 ): Promise<StoredPiece[]> {
   const pieces: StoredPiece[] = []
   const isLast = !Number.isFinite(frames)
@@ -117,6 +121,15 @@ async function piecesOf(
   onBreak?.(endAt)
   const key = `${groupFolder(generation.id, groupOf(seq))}${padded(seq)}-*.log`
   throw damage ?? new Damage(key, `${store.url}/${key} is missing`)
+}
+
+/** The state has at least this many frames. Only the content of its last piece tells how many more. */
+export function leastFramesOf({ at, snapshot, sections }: Plan): number {
+  const ends = sections.map(({ pieces, frames }) => {
+    const last = pieces.at(-1)
+    return last ? Math.min(frames, last.frames, last.at <= at ? Infinity : last.after + 1) : 0
+  })
+  return Math.max(snapshot.frames, ...ends)
 }
 
 export function bytesOf(objects: readonly StoredObject[]): number {

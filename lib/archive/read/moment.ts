@@ -4,7 +4,7 @@ import { PairError } from '../../api/errors.js'
 import type { FileBlock } from '../../storage/read-blocks.js'
 import type { Generation } from '../catalog.js'
 import { Damage } from '../format.js'
-import { bytesOf, type Plan, planOf } from '../plan.js'
+import { bytesOf, leastFramesOf, type Plan, type PlanRequest, planOf } from '../plan.js'
 import type { Timeline } from '../timelines.js'
 import { readPlan } from './blocks.js'
 import { type Archive, chooseTimeline, describeSpan, isoTime, type Moment } from './choice.js'
@@ -74,16 +74,25 @@ class PlanSearch {
   async find(at: number | undefined): Promise<Plan | undefined> {
     const onBreak = (edge: number) => void this.#edges.add(edge)
     const request = { at: at ?? Number.POSITIVE_INFINITY, damaged: this.damaged, onBreak }
+    let found: { readonly plan: Plan; readonly frames: number } | undefined
     for (const generation of at === undefined ? this.#latest() : this.#covering(at)) {
-      for (let isNew = true; isNew;) {
-        try {
-          return await planOf(this.#archive, generation, request)
-        } catch (error) {
-          isNew = this.note(error)
-        }
+      const plan = await this.#planOf(generation, request)
+      if (plan === undefined || (found && leastFramesOf(plan) <= found.frames)) continue
+      found = { plan, frames: generation.end.frames }
+      // After its last frame, a successor with a slower clock may have given the moment more frames.
+      if (at === undefined || at <= generation.end.at) break
+    }
+    return found?.plan
+  }
+
+  async #planOf(generation: Generation, request: PlanRequest): Promise<Plan | undefined> {
+    for (;;) {
+      try {
+        return await planOf(this.#archive, generation, request)
+      } catch (error) {
+        if (!this.note(error)) return undefined
       }
     }
-    return undefined
   }
 
   /** None if a generation that cannot be read may be later. */

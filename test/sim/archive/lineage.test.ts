@@ -423,3 +423,26 @@ t.test('an idle term claims no moment that a slower clock has used again', async
     [],
   )
 })
+
+t.test(
+  'a moment has the calls that a slower clock has dated during an outage of the store',
+  async (t) => {
+    const sites = new Sites(1)
+    const world = await sites.open()
+    await sites.call(world)
+    await sites.run(5_000)
+    await sites.stop(world, true)
+    await sites.start(world)
+    await sites.catchUp(world)
+    sites.store.fault = 'down'
+    for (const id of ids) world.kill(id)
+    await sites.start(world, -yearMs)
+    await sites.call(world)
+    const { calls } = world.pair.primary.server.replica.current.state
+    for (const id of ids) world.kill(id)
+    sites.store.fault = undefined
+    await sites.start(world)
+    await sites.catchUp(world)
+    t.equal(idsOf((await sites.backUp({ at: Math.ceil(calls[1].now) + 1 })).calls), '1,2')
+  },
+)
