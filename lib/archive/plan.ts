@@ -35,7 +35,7 @@ export interface Plan {
   readonly sections: readonly (Section & { readonly pieces: readonly StoredPiece[] })[]
 }
 
-export interface PlanRequest {
+interface Request {
   readonly at: number
   /** The objects that cannot be used, by key. */
   readonly damaged?: ReadonlyMap<string, Damage>
@@ -47,7 +47,7 @@ export interface PlanRequest {
 export function sectionsOf(
   catalog: Catalog,
   last: Generation,
-  { at, damaged }: PlanRequest,
+  { at, damaged }: Request,
 ): Section[] {
   const sections: Section[] = []
   let frames = Number.POSITIVE_INFINITY
@@ -67,11 +67,7 @@ export function sectionsOf(
 }
 
 /** Reads no object. Rejects with `Damage` if one is missing or known to be damaged. */
-export async function planOf(
-  catalog: Catalog,
-  last: Generation,
-  request: PlanRequest,
-): Promise<Plan> {
+export async function planOf(catalog: Catalog, last: Generation, request: Request): Promise<Plan> {
   const { store } = catalog
   const found = sectionsOf(catalog, last, request)
   const { snapshot, generation = last } = found[0] ?? {}
@@ -100,7 +96,7 @@ export async function planOf(
 async function piecesOf(
   { store }: Catalog,
   { generation, snapshot, frames }: Section,
-  { at, damaged, onBreak }: PlanRequest,
+  { at, damaged, onBreak }: Request,
 ): Promise<StoredPiece[]> {
   const pieces: StoredPiece[] = []
   const isLast = !Number.isFinite(frames)

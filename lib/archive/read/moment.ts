@@ -4,7 +4,7 @@ import { PairError } from '../../api/errors.js'
 import type { FileBlock } from '../../storage/read-blocks.js'
 import type { Generation } from '../catalog.js'
 import { Damage } from '../format.js'
-import { bytesOf, leastFramesOf, type Plan, type PlanRequest, planOf } from '../plan.js'
+import { bytesOf, leastFramesOf, type Plan, planOf } from '../plan.js'
 import type { Timeline } from '../timelines.js'
 import { readPlan } from './blocks.js'
 import { type Archive, chooseTimeline, describeSpan, isoTime, type Moment } from './choice.js'
@@ -74,25 +74,16 @@ class PlanSearch {
   async find(at: number | undefined): Promise<Plan | undefined> {
     const onBreak = (edge: number) => void this.#edges.add(edge)
     const request = { at: at ?? Number.POSITIVE_INFINITY, damaged: this.damaged, onBreak }
-    let found: { readonly plan: Plan; readonly frames: number } | undefined
-    for (const generation of at === undefined ? this.#latest() : this.#covering(at)) {
-      const plan = await this.#planOf(generation, request)
-      if (plan === undefined || (found && leastFramesOf(plan) <= found.frames)) continue
-      found = { plan, frames: generation.end.frames }
-      // After its last frame, a successor with a slower clock may have given the moment more frames.
-      if (at === undefined || at <= generation.end.at) break
-    }
-    return found?.plan
-  }
-
-  async #planOf(generation: Generation, request: PlanRequest): Promise<Plan | undefined> {
-    for (;;) {
-      try {
-        return await planOf(this.#archive, generation, request)
-      } catch (error) {
-        if (!this.note(error)) return undefined
+    for (const generation of at === undefined ? this.#latest() : await this.#complete(at)) {
+      for (let isNew = true; isNew;) {
+        try {
+          return await planOf(this.#archive, generation, request)
+        } catch (error) {
+          isNew = this.note(error)
+        }
       }
     }
+    return undefined
   }
 
   /** None if a generation that cannot be read may be later. */
@@ -102,6 +93,23 @@ class PlanSearch {
     const epoch = latest[0]?.epochs.at(-1)?.epoch ?? 0
     const isInDoubt = this.#archive.damaged.some(({ key }) => Number.parseInt(key, 10) >= epoch)
     return isInDoubt ? [] : latest
+  }
+
+  /** A generation covers the time after its last frame too, which a slower clock may have given to more. */
+  async #complete(at: number): Promise<readonly Generation[]> {
+    const all = this.#covering(at)
+    const idleFrames = Math.min(
+      ...all.filter(({ end }) => end.at < at).map(({ end }) => end.frames),
+    )
+    let least = 0
+    for (const later of all.filter(({ end }) => end.frames > idleFrames)) {
+      // Its damage matters only if it is needed.
+      const plan = await planOf(this.#archive, later, { at }).catch((error) => {
+        if (!(error instanceof Damage)) throw error
+      })
+      if (plan) least = Math.max(least, leastFramesOf(plan))
+    }
+    return all.filter(({ end }) => end.frames >= least)
   }
 
   /** That of the primary of the moment comes first. A later one may have migrated its state. */

@@ -443,6 +443,14 @@ t.test(
     sites.store.fault = undefined
     await sites.start(world)
     await sites.catchUp(world)
-    t.equal(idsOf((await sites.backUp({ at: Math.ceil(calls[1].now) + 1 })).calls), '1,2')
+    const moment = { at: Math.ceil(calls[1].now) + 1 }
+    t.equal(idsOf((await sites.backUp(moment)).calls), '1,2')
+    const { end } = [...(await sites.archive()).generations.values()].at(-1)
+    sites.store.objects.get(end.key).bytes[40] ^= 1
+    await t.rejects(
+      sites.backUp(moment),
+      { code: 'ERR_HOTPAIR_STORAGE_DAMAGED' },
+      'not without them',
+    )
   },
 )
