@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { compareRates } from '../crowd/rates.js'
+import { pairedRatio } from '../data/subjects.js'
 import { Stage } from '../service/stage.js'
 import {
   atLeast,
@@ -18,6 +18,9 @@ import {
 import { median, summarize } from '../support/statistics.js'
 
 const [synced, paired, solo] = ["sync: 'always'", 'copies: 2', 'copies: 2, without the standby']
+const warmUpMs = 6_000
+/** A shared host's speed changes within seconds, which longer blocks would show as a difference. */
+const blockMs = 200
 
 interface Run {
   readonly scale: Scale
@@ -48,8 +51,14 @@ function compared(
   }
 }
 
-async function rates(stage: Stage, connections: number, { scale, signal }: Run): Promise<Part> {
-  const load = async (name: string) => {
+/** Starts a pair for each of `names`, and returns the rates of their blocks. */
+async function ratesOfNewPairs(
+  stage: Stage,
+  { names, connections }: { readonly names: readonly string[]; readonly connections: number },
+  { scale, signal }: Run,
+): Promise<Map<string, number[]>> {
+  const subjects = []
+  for (const name of names) {
     const pair = await open(stage, name === synced ? 'always' : 'two copies')
     const [primary, standby] = await rolesOf(pair)
     if (name === solo) await pair.members[standby].end()
@@ -57,23 +66,32 @@ async function rates(stage: Stage, connections: number, { scale, signal }: Run):
     const target = { endpoints, command: 'transfer' }
     const client = await stage.child('../crowd/callers.js', ['hotpair', target])
     await client.ask('connections', connections)
-    return { name, pids: {}, run: (seconds: number) => client.ask<number>('run', 1_000 * seconds) }
+    if (!scale.isQuick) await client.ask('run', warmUpMs)
+    subjects.push({ name, client, values: [] as number[] })
   }
-  const services = [await load(synced), await load(paired), await load(solo)]
+  for (let block = 0; block < (scale.isQuick ? 1 : 40); block++) {
+    signal.throwIfAborted()
+    for (const { client, values } of subjects) values.push(await client.ask('run', blockMs))
+  }
+  return new Map(subjects.map(({ name, values }) => [name, values]))
+}
+
+/** Two pairs with the same settings differ by some percent, so each round starts new ones. */
+async function rates(connections: number, run: Run): Promise<Part> {
+  const rounds: Map<string, number[]>[] = []
+  for (let round = 0; round < countOf(run.scale, 6, 1); round++) {
+    const names = round % 2 === 0 ? [synced, paired, solo] : [solo, paired, synced]
+    rounds.push(await Stage.use((stage) => ratesOfNewPairs(stage, { names, connections }, run)))
+  }
   const what = `transfers, ${connections === 1 ? 'one connection' : `${connections} connections`}`
-  // Blocks differ by a quarter, so five cannot show a difference of 5 %.
-  const blocks = { ...scale, n: countOf(scale, 20, 1) }
-  const { rows } = await compareRates({ what, services, peers: [] }, blocks, signal)
-  const ratio = (own: Row | undefined, base: Row | undefined, bound: number) =>
-    atLeast(
-      `${what}: ${own?.subject} / ${base?.subject}`,
-      Number(own?.p50) / Number(base?.p50),
-      bound,
-    )
-  const [plain, both, alone] = rows
+  const ratesOf = (name: string) => rounds.flatMap((round) => round.get(name) ?? [])
+  const ratio = (own: string, base: string, bound: number) =>
+    atLeast(`${what}: ${own} / ${base}`, pairedRatio(ratesOf(own), ratesOf(base)), bound)
   return {
-    rows,
-    targets: [ratio(both, plain, 0.95), ...(connections > 1 ? [ratio(alone, both, 0.7)] : [])],
+    rows: [synced, paired, solo].map(
+      (subject): Row => ({ subject, case: what, unit: '/s', ...summarize(ratesOf(subject)) }),
+    ),
+    targets: [ratio(paired, synced, 0.95), ...(connections > 1 ? [ratio(solo, paired, 0.7)] : [])],
   }
 }
 
@@ -137,11 +155,10 @@ export const copies: Benchmark = {
   what: 'a service with storage.copies: 2, beside the same with synced writes alone',
   async run(scale, signal) {
     const run = { scale, signal }
-    const rateCases = (scale.isQuick ? [4] : [1, 64]).map(
-      (connections) => (stage: Stage) => rates(stage, connections, run),
-    )
     const parts: Part[] = []
-    for (const measure of [...rateCases, kills, catchUps, witnessMemory])
+    for (const connections of scale.isQuick ? [4] : [1, 64])
+      parts.push(await rates(connections, run))
+    for (const measure of [kills, catchUps, witnessMemory])
       parts.push(await Stage.use((stage) => measure(stage, run)))
     return { ...joined(parts), skipped: [], notes: [] }
   },
