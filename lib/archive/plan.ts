@@ -128,6 +128,22 @@ export function leastFramesOf({ at, snapshot, sections }: Plan): number {
   return Math.max(snapshot.frames, ...ends)
 }
 
+/** The bounds on the time of the frame after `frames` others, from the objects that are left. */
+export async function timeOfNextFrame(
+  { store }: Catalog,
+  generation: Generation,
+  frames: number,
+): Promise<{ readonly earliest: number; readonly latest: number }> {
+  const { startFrames, startedAt, base, end } = generation
+  const earliest = startFrames <= frames ? startedAt : base.at
+  for await (const piece of listPieces(store, generation, 0)) {
+    if (piece.frames <= frames) continue
+    if (piece.after === frames) return { earliest: piece.firstAt, latest: piece.firstAt }
+    return { earliest, latest: piece.after > frames ? piece.firstAt : piece.at }
+  }
+  return { earliest, latest: end.at }
+}
+
 export function bytesOf(objects: readonly StoredObject[]): number {
   return objects.reduce((sum, { bytes }) => sum + bytes, 0)
 }

@@ -119,7 +119,8 @@ function coverageOf(
     const startAt = starts.get(id)?.at
     if (startAt === undefined) return []
     const from = run.isRestored ? Math.max(startAt, run.from) : startAt
-    let to = Math.max(from, end.at, snapshots.at(-1)?.at ?? 0)
+    const writtenTo = Math.max(from, end.at, snapshots.at(-1)?.at ?? 0)
+    let to = writtenTo
     // Its last state holds until any later moment at which the pair had no more frames.
     if (generation.startFrames <= end.frames) to = Math.max(to, startedAt.get(id) ?? 0)
     // After a stop, a successor whose clock is behind may give the same moments other frames.
@@ -131,7 +132,12 @@ function coverageOf(
       if (later.startFrames <= end.frames) to = Math.max(to, startedAt.get(later.id) ?? 0)
       if (start && later.end.frames >= end.frames) break
     }
-    return [{ generation, from, to }]
+    // Further frames may lie anywhere after its last one, if the clock has gone back since.
+    const isRefuted = generations.slice(index + 1).some(({ id: later }) => {
+      const start = starts.get(later)
+      return start !== undefined && start.frames > end.frames && start.at < to
+    })
+    return [{ generation, from, to: isRefuted ? writtenTo : to }]
   })
 }
 

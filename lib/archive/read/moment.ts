@@ -4,7 +4,7 @@ import { PairError } from '../../api/errors.js'
 import type { FileBlock } from '../../storage/read-blocks.js'
 import type { Generation } from '../catalog.js'
 import { Damage } from '../format.js'
-import { bytesOf, leastFramesOf, type Plan, planOf } from '../plan.js'
+import { bytesOf, leastFramesOf, type Plan, planOf, timeOfNextFrame } from '../plan.js'
 import type { Timeline } from '../timelines.js'
 import { readPlan } from './blocks.js'
 import { type Archive, chooseTimeline, describeSpan, isoTime, type Moment } from './choice.js'
@@ -17,6 +17,8 @@ export interface ReadState<Result> {
   readonly timeline: Timeline
   /** The damage that did not prevent it. */
   readonly damaged: readonly string[]
+  /** That damage may hide calls which a slower clock has dated before the moment. */
+  readonly mayLackCalls: boolean
 }
 
 /**
@@ -37,7 +39,7 @@ export async function readMoment<Result>(
     try {
       const result = await read(readPlan(archive, plan), totalBytes)
       const damaged = [...archive.damaged, ...search.damaged.values()].map(({ message }) => message)
-      return { result, timeline, damaged }
+      return { result, timeline, damaged, mayLackCalls: search.isInDoubt(plan) }
     } catch (error) {
       if (!search.note(error)) throw error
     }
@@ -50,6 +52,8 @@ class PlanSearch {
   readonly #timeline: Timeline
   /** The moments at which a plan may begin or cease to work. */
   readonly #edges: Set<number>
+  /** A state with no more frames than these may lack the next one. */
+  #doubtedFrames = -1
 
   constructor(archive: Archive, timeline: Timeline) {
     this.#archive = archive
@@ -58,6 +62,7 @@ class PlanSearch {
       timeline.coverage.flatMap(({ from, to, generation }) => [
         from,
         to,
+        generation.end.at,
         ...generation.snapshots.map(({ at }) => at),
       ]),
     )
@@ -98,18 +103,47 @@ class PlanSearch {
   /** A generation covers the time after its last frame too, which a slower clock may have given to more. */
   async #complete(at: number): Promise<readonly Generation[]> {
     const all = this.#covering(at)
-    const idleFrames = Math.min(
-      ...all.filter(({ end }) => end.at < at).map(({ end }) => end.frames),
+    const idle = all.filter(({ end }) => end.at < at)
+    const idleFrames = Math.min(...idle.map(({ end }) => end.frames))
+    const continuing = this.#timeline.generations.filter(
+      (each) =>
+        each.end.frames > idleFrames &&
+        (all.includes(each) || (each.base.frames <= idleFrames && each.base.at <= at)),
     )
     let least = 0
-    for (const later of all.filter(({ end }) => end.frames > idleFrames)) {
-      // Its damage matters only if it is needed.
-      const plan = await planOf(this.#archive, later, { at }).catch((error) => {
-        if (!(error instanceof Damage)) throw error
-      })
-      if (plan) least = Math.max(least, leastFramesOf(plan))
-    }
+    for (const later of continuing)
+      least = Math.max(least, await this.#leastFrames(later, idleFrames, at))
+    if (idle.some((each) => this.#isNextUnread(each))) this.#doubtedFrames = idleFrames
     return all.filter(({ end }) => end.frames >= least)
+  }
+
+  /** Whether only a generation that cannot be read may have the frame after those of `idle`. */
+  #isNextUnread(idle: Generation): boolean {
+    const epochOf = (each: Generation | undefined) => each?.epochs.at(-1)?.epoch
+    const next = this.#timeline.generations.find(({ end }) => end.frames > idle.end.frames)
+    const isContinued = next !== undefined && next.base.frames <= idle.end.frames
+    const [first = 0, last = Number.POSITIVE_INFINITY] = [epochOf(idle), epochOf(next)]
+    const epochs = this.#archive.damaged.map(({ key }) => Number.parseInt(key, 10))
+    return !isContinued && epochs.some((epoch) => first <= epoch && epoch <= last)
+  }
+
+  /** The frames that `later` shows at that moment. Its damage matters only if it may hide more than `idleFrames`. */
+  async #leastFrames(later: Generation, idleFrames: number, at: number): Promise<number> {
+    try {
+      return leastFramesOf(await planOf(this.#archive, later, { at }))
+    } catch (error) {
+      if (!(error instanceof Damage)) throw error
+      const { earliest, latest } = await timeOfNextFrame(this.#archive, later, idleFrames)
+      if (at < earliest) return 0
+      this.note(error)
+      this.#doubtedFrames = idleFrames
+      return at < latest ? 0 : idleFrames + 1
+    }
+  }
+
+  /** Whether damage may hide a frame that `plan` lacks. */
+  isInDoubt({ sections }: Plan): boolean {
+    return (sections.at(-1)?.generation.end.frames ?? 0) <= this.#doubtedFrames
   }
 
   /** That of the primary of the moment comes first. A later one may have migrated its state. */

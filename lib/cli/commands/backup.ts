@@ -144,16 +144,19 @@ async function copyFromArchive(options: ArchiveOptions, onProgress: OnProgress):
     settings: {},
   } as const
   const place = { disk: systemDisk, folder: dirname(path), head, crc32c }
-  const { result, timeline, damaged } = await readMoment(archive, request, (blocks, total) =>
-    writeBackup(place, target, { blocks, onProgress: (bytes) => onProgress(bytes, total) }),
+  const { result, timeline, damaged, mayLackCalls } = await readMoment(
+    archive,
+    request,
+    (blocks, total) =>
+      writeBackup(place, target, { blocks, onProgress: (bytes) => onProgress(bytes, total) }),
   )
   const others = timelines.filter((each) => each !== timeline && request.timeline === undefined)
   const choice = `this is the timeline ${describeTimeline(timeline)}; --timeline selects another: ${others.map(describeTimeline).join(', ')}`
+  const effect = mayLackCalls
+    ? "the backup may lack calls from before the moment, if a later primary's clock was behind"
+    : 'the backup is complete without it'
   const warnings = [
-    ...damaged.map(
-      (text) =>
-        ({ kind: 'damaged', message: `${text}; the backup is complete without it` }) as const,
-    ),
+    ...damaged.map((text) => ({ kind: 'damaged', message: `${text}; ${effect}` }) as const),
     ...(others.length > 0 ? [{ kind: 'timeline', message: choice } as const] : []),
     ...unfinishedRuns(archive, request.at).map(({ activeAt, last }) => {
       const message = `a restored pair has followed one that has recorded no clean stop; if the former was still running and the restored one is a copy, pass --at ${isoTime(activeAt)} --timeline ${shortIdOf(last)}`

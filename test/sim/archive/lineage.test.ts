@@ -424,26 +424,40 @@ t.test('an idle term claims no moment that a slower clock has used again', async
   )
 })
 
+/** After an idle term, a primary answers `count` calls while the store is down. Its successor archives them. */
+async function withOutage({ offsetMs, count, keptBytes = undefined }) {
+  const sites = new Sites(1)
+  const world = await sites.open()
+  const { storage } = world.pair.options
+  if (keptBytes) {
+    world.settings.compactBytes = keptBytes
+    world.pair.options.storage = (id) => {
+      const options = storage(id)
+      return { ...options, archive: { ...options.archive, minKeptBytes: keptBytes } }
+    }
+  }
+  await sites.call(world)
+  await sites.run(keptBytes ? 40_000 : 5_000)
+  await sites.stop(world, true)
+  await sites.start(world)
+  await sites.catchUp(world)
+  sites.store.fault = 'down'
+  for (const id of ids) world.kill(id)
+  await sites.start(world, offsetMs)
+  for (let left = count; left > 0; left -= 1) await sites.call(world)
+  const { calls } = world.pair.primary.server.replica.current.state
+  if (keptBytes) await sites.run(2_000)
+  for (const id of ids) world.kill(id)
+  sites.store.fault = undefined
+  await sites.start(world)
+  await sites.catchUp(world)
+  return { sites, world, moment: { at: Math.ceil(calls[Math.ceil(count / 2)].now) + 1 } }
+}
+
 t.test(
   'a moment has the calls that a slower clock has dated during an outage of the store',
   async (t) => {
-    const sites = new Sites(1)
-    const world = await sites.open()
-    await sites.call(world)
-    await sites.run(5_000)
-    await sites.stop(world, true)
-    await sites.start(world)
-    await sites.catchUp(world)
-    sites.store.fault = 'down'
-    for (const id of ids) world.kill(id)
-    await sites.start(world, -yearMs)
-    await sites.call(world)
-    const { calls } = world.pair.primary.server.replica.current.state
-    for (const id of ids) world.kill(id)
-    sites.store.fault = undefined
-    await sites.start(world)
-    await sites.catchUp(world)
-    const moment = { at: Math.ceil(calls[1].now) + 1 }
+    const { sites, moment } = await withOutage({ offsetMs: -yearMs, count: 1 })
     t.equal(idsOf((await sites.backUp(moment)).calls), '1,2')
     const { end } = [...(await sites.archive()).generations.values()].at(-1)
     sites.store.objects.get(end.key).bytes[40] ^= 1
@@ -454,3 +468,41 @@ t.test(
     )
   },
 )
+
+t.test('no missing object hides the calls of a slower clock', async (t) => {
+  const { sites, world, moment } = await withOutage({ offsetMs: -yearMs, count: 1 })
+  await sites.run(3_000)
+  await sites.call(world)
+  await sites.catchUp(world)
+  const { objects } = sites.store
+  const results = new Set()
+  for (const [key, object] of [...objects].filter(([name]) => /\.(log|snapshot)$/.test(name))) {
+    objects.delete(key)
+    const found = await sites.backUp(moment).catch((error) => error)
+    results.add(found.code ?? (found.mayLackCalls ? 'warned' : idsOf(found.calls)))
+    objects.set(key, object)
+  }
+  t.same([...results].sort(), ['1,2', 'ERR_HOTPAIR_STORAGE_DAMAGED', 'warned'])
+})
+
+t.test('the calls of a slower clock that the archive has skipped are a gap', async (t) => {
+  const { sites, moment } = await withOutage({ offsetMs: -60_000, count: 250, keptBytes: 600 })
+  await t.rejects(sites.backUp(moment), { code: 'ERR_HOTPAIR_ARCHIVE_MOMENT', message: /gap/ })
+})
+
+t.test('a backup warns if a damaged manifest may hide the calls of a slower clock', async (t) => {
+  const sites = new Sites(1)
+  const world = await sites.open()
+  await sites.call(world)
+  await sites.run(5_000)
+  await sites.stop(world, true)
+  await sites.start(world, -yearMs)
+  await sites.call(world)
+  await sites.catchUp(world)
+  const { objects } = sites.store
+  objects.get([...objects.keys()].findLast((key) => key.endsWith('manifest'))).bytes[40] ^= 1
+  const at = Math.ceil(world.stateOf().calls[1].now) + 1
+  t.equal((await sites.backUp({ at })).mayLackCalls, true)
+  const before = await sites.backUp({ at: Math.floor(world.stateOf().calls[0].now) })
+  t.same([idsOf(before.calls), before.mayLackCalls], ['1', false], 'not at the last known frame')
+})

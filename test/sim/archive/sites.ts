@@ -102,11 +102,15 @@ export class Sites {
 
   /** The blocks of a backup, and the calls in its state. */
   async backUp(moment: Moment) {
-    const { result: blocks } = await readMoment(await this.archive(), moment, async (all) => {
-      const blocks = []
-      for await (const block of all) blocks.push(block)
-      return blocks
-    })
+    const { result: blocks, mayLackCalls } = await readMoment(
+      await this.archive(),
+      moment,
+      async (all) => {
+        const blocks = []
+        for await (const block of all) blocks.push(block)
+        return blocks
+      },
+    )
     const entries = blocks.flatMap((block) => block.entries)
     const { replica, close } = this.#reader.createSpare()
     const { settings } = entries.findLast(({ type }) => type === 'head')
@@ -114,7 +118,7 @@ export class Sites {
     for (const entry of entries) player.apply(entry)
     const { calls } = replica.current.state
     close()
-    return { blocks, calls }
+    return { blocks, calls, mayLackCalls }
   }
 
   #openArchiver({ clock, server }, onReport) {
