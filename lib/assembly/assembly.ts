@@ -35,6 +35,7 @@ import { HangExemption } from './hang-exemption.js'
 import { InvariantWatch } from './invariant-watch.js'
 import { LoopMarks } from './loop-marks.js'
 import { headStartHeartbeats, Negotiation } from './negotiation.js'
+import { OutdatedWatch } from './outdated-watch.js'
 
 /** How long a stopped member keeps its sockets open so that its last heartbeat can leave. */
 const lingerMs = millis(20)
@@ -78,7 +79,7 @@ export interface AssemblyOptions<State> {
   readonly core: CoreSettings
   readonly server: Omit<
     ServerOptions<State>,
-    'isGateOpen' | 'loop' | 'sharesArbiter' | 'checkInvariants' | 'askWitness'
+    'isGateOpen' | 'loop' | 'sharesArbiter' | 'onPeriodicCheck' | 'askWitness'
   >
   readonly wraps?: AssemblyWraps<State> | undefined
 }
@@ -131,7 +132,10 @@ export class Assembly<State> implements LoopPort {
         loop: this,
         isGateOpen: wraps.isGateOpen?.(isGateOpen) ?? isGateOpen,
         sharesArbiter: () => this.negotiation.sharesArbiter,
-        checkInvariants: () => invariants.check(),
+        onPeriodicCheck: () => {
+          invariants.check()
+          outdated.check()
+        },
         askWitness: (request) => this.#claims?.tail(this.#withRecordedEpoch(request)),
       },
       {
@@ -156,6 +160,7 @@ export class Assembly<State> implements LoopPort {
       peerLoopStallMs: () => this.#unit?.peerLoopStallMs ?? 0,
       isPeerStandby: (epoch) => this.#unit?.isPeerStandby(epoch) === true,
     })
+    const outdated = new OutdatedWatch({ ...parts, handover: this.handover })
     this.negotiation = new Negotiation({
       ...parts,
       settings: server.settings,

@@ -205,6 +205,10 @@ export class Handover<State> {
     this.#continueStop(this.#stop)
   }
 
+  get isStopping(): boolean {
+    return this.#stop !== undefined
+  }
+
   /** A clean stop has reached the point at which calls are refused. */
   get isClosing(): boolean {
     return this.#stop?.phase === 'closing'

@@ -87,7 +87,7 @@ export interface ServerOptions<State> {
   /** Makes one attempt. Undefined without a witness. */
   readonly askWitness?: (request: TailRequest) => Promise<TailReply> | undefined
   /** Called with each periodic check of the timeouts. */
-  readonly checkInvariants?: () => void
+  readonly onPeriodicCheck?: () => void
   readonly inFlight: number
   readonly deliverTimeoutMs: number
   readonly askReceiverTimeoutMs: number

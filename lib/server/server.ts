@@ -183,7 +183,7 @@ export class Server<State> implements ServerPort {
   readonly #watches: readonly StepDownWatch<State>[]
   readonly #statusParts: StatusParts<State>
   /** All problems of this member, as of the last `shareProblems`. They outlast a link. */
-  #sharedCauses: ProblemMessages = {}
+  sharedCauses: ProblemMessages = {}
   /** What the peer's `peerCauses` will be, as JSON. It is `'{}'` without a link. */
   #sentCauses = '{}'
   /** Pending from the construction until `close`. */
@@ -324,7 +324,7 @@ export class Server<State> implements ServerPort {
     this.versions.setPeer(link.hello)
     this.#agreed.current = agree(this.#options.configured, link.hello.settings)
     // First, or this member could be in sync before its peer knows that it is unfit to take over.
-    this.shareProblems({ ...this.#sharedCauses, 'peer-refused': undefined })
+    this.shareProblems({ ...this.sharedCauses, 'peer-refused': undefined })
     this.standby.onLinkUp(link)
     this.longQueries.onLinkUp()
     const { machine } = this.#replica
@@ -365,7 +365,7 @@ export class Server<State> implements ServerPort {
 
   /** Sends all problems of this member to the peer, if they have changed. */
   shareProblems(causes: ProblemMessages): void {
-    this.#sharedCauses = causes
+    this.sharedCauses = causes
     const json = JSON.stringify(causes)
     if (json === this.#sentCauses || !supports(this.peer.link?.hello, 'problems')) return
     this.#sentCauses = json
@@ -467,7 +467,7 @@ export class Server<State> implements ServerPort {
   }
 
   get #canRejoin(): boolean {
-    const prevented = [this.#sharedCauses, this.peerCauses].map(preventedAsPrimary)
+    const prevented = [this.sharedCauses, this.peerCauses].map(preventedAsPrimary)
     return this.peer.link !== undefined && !prevented.some((prevents) => prevents('resync'))
   }
 
@@ -510,7 +510,7 @@ export class Server<State> implements ServerPort {
     this.#timeoutCheck = clock.setTimer(
       millis(periodMs),
       () => {
-        this.#options.checkInvariants?.()
+        this.#options.onPeriodicCheck?.()
         this.standby.forwardOverdue()
         this.reads.update()
         // If this timer fired late, acknowledgements may be unread in the socket buffer. Skip the

@@ -642,3 +642,24 @@ t.test('a rewrite and expiry leave the rest of the tail to commands', async (t) 
   pair.start(expiry.former)
   await eventually(async () => (await client.query('size')) === 0, 'all rows have expired')
 })
+
+t.test('a primary whose code is older than a table hands over to newer code', async (t) => {
+  const { pair, client, primary: older, standby: newer } = await open(t)
+  const newSource = source.replace('table()', 'table({ version: 2, migrate: (row) => row })')
+  t.equal(await client.call('add'), 1)
+  const modules = [pair.module, pair.write('newer.mjs', newSource)]
+  pair.module = modules[1]
+  await pair.restart(newer)
+  await pair.untilPaired()
+  await pair.stop(older)
+  t.equal(await client.call('add'), 2)
+  pair.module = modules[0]
+  pair.start(older)
+  await pair.untilPaired()
+  await pair.stop(newer)
+  await t.rejects(client.call('add'), { code: 'ERR_HOTPAIR_TABLE_VERSION' })
+  pair.module = modules[1]
+  pair.start(newer)
+  await eventually(async () => (await client.query('count').catch(() => 0)) === 2, 'an answer')
+  t.equal(await client.call('add'), 3)
+})

@@ -3,7 +3,7 @@
  * load. The last release has no fault and enough room, so all work must then take effect.
  */
 
-import { type MemberId, peerOf } from '#lib/util/branded.js'
+import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
 import { streamOf } from '../random.js'
 import { nativeLinksOf, withStorage } from '../settings.js'
 import type { Canary } from '../storage/canaries.js'
@@ -32,8 +32,22 @@ export async function runChanges(seed: number, canary?: Canary, given = {}): Pro
   const world = new World({ ...settings, Workload: ChangesWorkload, wraps: canary?.wraps })
   world.note(JSON.stringify(settings))
   canary?.plant?.(world)
+  if (world.settings.copies === 2) shareVersions(world)
   await new Operator(world).run()
   return world.outcome
+}
+
+function isOutdated(member): boolean {
+  return rootOf(member)?.rows.maintenance.isOutdated === true
+}
+
+/** Reports the problem by which a primary decides to hand over, as a real member does. */
+function shareVersions(world: World): void {
+  for (const member of world.pair.members) {
+    const causes = isOutdated(member) ? { 'code-outdated': 'older than a table' } : {}
+    if (member.isRunning && member.state.role !== 'stopped') member.server.shareProblems(causes)
+  }
+  world.clock.setTimer(millis(250), () => shareVersions(world))
 }
 
 class Operator {
@@ -90,6 +104,7 @@ class Operator {
     if (dice.oneOf(false, false, true)) await this.#awaitRehearsal(world.lastPrimary, next)
     const updated = this.#current === next ? ids : [id]
     if (dice.upTo(3) < 1) return this.#rollBack(updated, former, next)
+    if (world.settings.copies === 2) await this.#expectHandover()
     if (this.#current !== next) await this.#restart(peerOf(id), next)
     this.#current = next
     await world.run(dice.upTo(30, 300))
@@ -103,9 +118,21 @@ class Operator {
     this.#current = former
     await world.run(this.#dice.upTo(100, 400))
     await this.#pairUp()
-    if (!rootOf(world.pair.primary)?.rows.maintenance.isOutdated) return
+    if (!isOutdated(world.pair.primary)) return
     load.count('lateRollbacks')
     await this.#replaceAll(load.releases.fixed(next))
+  }
+
+  /** With two copies, newer code must get the role back from older code that has taken over. */
+  async #expectHandover(): Promise<void> {
+    const world = this.#world
+    const [older, ...others] = world.pair.members.filter(isOutdated)
+    if (older === undefined || others.length > 0) return
+    await this.#restart(peerOf(older.id))
+    const hasFailed = () => this.#rehearsalOf(peerOf(older.id))?.state === 'failed'
+    const hasEnded = () => world.pair.isPaired && (hasFailed() || !isOutdated(world.pair.primary))
+    if (!(await world.until(hasEnded, 40_000)))
+      world.findings.report('S14', `older code stays primary: ${world.describe()}`)
   }
 
   /** Waits for the verdict, and may answer a failure. */

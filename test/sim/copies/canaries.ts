@@ -244,6 +244,14 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
       return salvaged ? { ...state, twoCopies } : state
     }),
   },
+  'older-code-stays-primary': {
+    breaks: 'S14',
+    firstSeed: 7,
+    ...inMembers((_, server) => {
+      const share = server.shareProblems.bind(server)
+      server.shareProblems = (causes) => share({ ...causes, 'code-outdated': undefined })
+    }),
+  },
   'no-end-note': {
     breaks: 'S2',
     firstSeed: 5,
