@@ -44,6 +44,8 @@ export interface TableProgram<State = unknown> {
   admits(state: State, input: WaitingWork): boolean
   /** Whether an index is being built. */
   isBuilding(state: State): boolean
+  /** Whether a table is newer than this code, but not than the peer's. */
+  needsPeersCode(state: State): boolean
   /** False while the state is being converted to what the peer's release can maintain. */
   fitsPeer(state: State): boolean
   memoryBytes(state: State): number

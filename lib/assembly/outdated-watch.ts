@@ -3,14 +3,12 @@
  * (docs/RECOVERY.md#code-older-than-a-table). That standby and the witness must serve without an operator.
  */
 
-import { listProblems } from '../api/problems.js'
-import { preventedAsPrimary, preventedBy } from '../health/table.js'
 import type { ClockPort } from '../ports/clock.js'
 import type { Runtime } from '../runtime/runtime.js'
 import type { Server } from '../server/server.js'
 import type { Handover } from './handover.js'
 
-/** A new standby reports within this time that it is outdated too. */
+/** A new standby reports its problems within this time. */
 const patienceMs = 1_000
 const deadlineMs = 5_000
 /** A failed attempt holds up the calls on other tables. */
@@ -19,7 +17,7 @@ const retryAfterMs = 3 * deadlineMs
 interface WatchParts<State> {
   readonly clock: Pick<ClockPort, 'now'>
   readonly runtime: Pick<Runtime, 'state'>
-  readonly server: Pick<Server<State>, 'sharedCauses' | 'peerCauses'>
+  readonly server: Pick<Server<State>, 'needsSwitchover'>
   readonly handover: Pick<Handover<State>, 'switchover' | 'isStopping'>
 }
 
@@ -43,11 +41,7 @@ export class OutdatedWatch<State> {
   get #wouldHelp(): boolean {
     const { runtime, server, handover } = this.#parts
     const { state } = runtime
-    if (!state.twoCopies || server.sharedCauses['code-outdated'] === undefined) return false
-    const isPaired = state.role === 'primary' && state.mode === 'paired'
-    if (!isPaired || state.outage !== undefined || handover.isStopping) return false
-    const { peerCauses } = server
-    const asStandby = preventedBy(listProblems('b', peerCauses), 'a')
-    return !asStandby('switchover') && !preventedAsPrimary(peerCauses)('tables')
+    if (!state.twoCopies || state.role !== 'primary' || state.mode !== 'paired') return false
+    return state.outage === undefined && !handover.isStopping && server.needsSwitchover
   }
 }

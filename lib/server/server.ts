@@ -21,7 +21,7 @@
 import { agree } from '../api/agreement.js'
 import { ClosedError, InputError, PairError } from '../api/errors.js'
 import type { SkippedFrame } from '../api/events.js'
-import type { ProblemMessages } from '../api/problems.js'
+import { listProblems, type ProblemMessages } from '../api/problems.js'
 import type {
   Agreement,
   MixedStatus,
@@ -31,7 +31,7 @@ import type {
   Usage,
 } from '../api/status.js'
 import type { HistoryStart } from '../core/effect.js'
-import { preventedAsPrimary } from '../health/table.js'
+import { preventedAsPrimary, preventedBy } from '../health/table.js'
 import type { Timer } from '../ports/clock.js'
 import type { OutboxPort } from '../ports/outbox.js'
 import type { PeerHello, PeerLink } from '../ports/peer.js'
@@ -183,7 +183,7 @@ export class Server<State> implements ServerPort {
   readonly #watches: readonly StepDownWatch<State>[]
   readonly #statusParts: StatusParts<State>
   /** All problems of this member, as of the last `shareProblems`. They outlast a link. */
-  sharedCauses: ProblemMessages = {}
+  #sharedCauses: ProblemMessages = {}
   /** What the peer's `peerCauses` will be, as JSON. It is `'{}'` without a link. */
   #sentCauses = '{}'
   /** Pending from the construction until `close`. */
@@ -324,7 +324,7 @@ export class Server<State> implements ServerPort {
     this.versions.setPeer(link.hello)
     this.#agreed.current = agree(this.#options.configured, link.hello.settings)
     // First, or this member could be in sync before its peer knows that it is unfit to take over.
-    this.shareProblems({ ...this.sharedCauses, 'peer-refused': undefined })
+    this.shareProblems({ ...this.#sharedCauses, 'peer-refused': undefined })
     this.standby.onLinkUp(link)
     this.longQueries.onLinkUp()
     const { machine } = this.#replica
@@ -365,7 +365,7 @@ export class Server<State> implements ServerPort {
 
   /** Sends all problems of this member to the peer, if they have changed. */
   shareProblems(causes: ProblemMessages): void {
-    this.sharedCauses = causes
+    this.#sharedCauses = causes
     const json = JSON.stringify(causes)
     if (json === this.#sentCauses || !supports(this.peer.link?.hello, 'problems')) return
     this.#sentCauses = json
@@ -467,7 +467,7 @@ export class Server<State> implements ServerPort {
   }
 
   get #canRejoin(): boolean {
-    const prevented = [this.sharedCauses, this.peerCauses].map(preventedAsPrimary)
+    const prevented = [this.#sharedCauses, this.peerCauses].map(preventedAsPrimary)
     return this.peer.link !== undefined && !prevented.some((prevents) => prevents('resync'))
   }
 
@@ -689,6 +689,13 @@ export class Server<State> implements ServerPort {
   get isPreparing(): boolean {
     const { machine, current } = this.#replica
     return current !== undefined && machine.isPreparing(current.state)
+  }
+
+  /** Whether only the standby's code can serve, and none of its problems prevents a switchover. */
+  get needsSwitchover(): boolean {
+    const { machine, current } = this.#replica
+    if (current === undefined || !machine.needsPeersCode(current.state)) return false
+    return !preventedBy(listProblems('b', this.peerCauses), 'a')('switchover')
   }
 
   /** Whether the peer is an observer, which never becomes primary. */

@@ -27,7 +27,7 @@ import { encodeRow } from './rows.js'
 import { type DeclaredTable, hasFields, indexesInNames, indexesOf } from './schema.js'
 import type { TableError } from './table-error.js'
 import { isCurrent } from './table-rows.js'
-import { findOutdatedTable, isLeftBy } from './versions.js'
+import { findOutdatedTable, isLeftBy, needsCodeOf } from './versions.js'
 
 export interface MaintenanceOptions extends Pick<Writer, 'version' | 'migrate'> {
   readonly limits: ServiceLimits
@@ -64,6 +64,7 @@ interface Plan extends CatalogChanges {
   /** The indexes that handlers need, and that may not be usable. */
   readonly doubtful: readonly TableIndex[]
   readonly isOutdated: boolean
+  readonly needsPeersCode: boolean
 }
 
 /** An index that this code does not need, and that had no room. */
@@ -148,6 +149,11 @@ export class Maintenance {
     return this.#plan.isOutdated
   }
 
+  /** This code is outdated, and the peer's can read all tables. */
+  get needsPeersCode(): boolean {
+    return this.#plan.needsPeersCode
+  }
+
   /** Returns its changes. */
   step(): ByteString {
     const database = this.#database
@@ -226,6 +232,7 @@ export class Maintenance {
       ],
       doubtful: tables.flatMap((each) => this.#doubtfulIndexes(each)),
       isOutdated: findOutdatedTable(database) !== undefined,
+      needsPeersCode: peerNames !== undefined && needsCodeOf(database, peerNames),
     }
   }
 

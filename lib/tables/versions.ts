@@ -85,3 +85,11 @@ export function findOutdatedTable({ bindings, schema, store }: Database): Stored
   }
   return undefined
 }
+
+/** Whether the code with `names` can read the table that this member's cannot, and is outdated for no other. */
+export function needsCodeOf(database: Database, names: ReadonlySet<string>): boolean {
+  const table = findOutdatedTable(database)
+  if (table === undefined || findNewerTable(database, names) !== undefined) return false
+  const suffix = ` ${JSON.stringify(table.name)}`
+  return [...names].some((name) => /^table \d+( .*)$/s.exec(name)?.[1] === suffix)
+}

@@ -15,6 +15,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'hotpair/client'
 import t from 'tap'
 import { ids, ProcessPair, peerOf, secret } from '../support/process-pair.js'
@@ -658,8 +659,13 @@ t.test('a primary whose code is older than a table hands over to newer code', as
   await pair.untilPaired()
   await pair.stop(newer)
   await t.rejects(client.call('add'), { code: 'ERR_HOTPAIR_TABLE_VERSION' })
-  pair.module = modules[1]
+  pair.module = pair.write('other.mjs', source.replace('rows: table()', 'other: table()'))
   pair.start(newer)
+  await pair.untilPaired()
+  await sleep(2_000)
+  t.equal((await pair.roles()).primary, older, 'not to code without that table')
+  pair.module = modules[1]
+  await pair.restart(newer)
   await eventually(async () => (await client.query('count').catch(() => 0)) === 2, 'an answer')
   t.equal(await client.call('add'), 3)
 })

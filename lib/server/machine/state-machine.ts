@@ -154,6 +154,11 @@ export abstract class StateMachine<State> {
     return false
   }
 
+  /** Whether only the peer's code can serve this state. */
+  needsPeersCode(_state: State): boolean {
+    return false
+  }
+
   /** False while the peer must not get the state, because its release would damage it as primary. */
   fitsPeer(_state: State): boolean {
     return true

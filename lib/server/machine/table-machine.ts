@@ -90,6 +90,10 @@ export class TableMachine<State> extends StateMachine<State> {
     return this.#tables.isBuilding(state)
   }
 
+  override needsPeersCode(state: State): boolean {
+    return this.#tables.needsPeersCode(state)
+  }
+
   override fitsPeer(state: State): boolean {
     return this.#tables.fitsPeer(state)
   }

@@ -215,6 +215,10 @@ export class ServiceTables implements TableProgram<Root> {
     return rows.maintenance.isBuilding
   }
 
+  needsPeersCode({ rows }: Root): boolean {
+    return rows.maintenance.needsPeersCode
+  }
+
   fitsPeer({ rows }: Root): boolean {
     return !rows.maintenance.isRepairingForPeer
   }

@@ -3,7 +3,7 @@
  * load. The last release has no fault and enough room, so all work must then take effect.
  */
 
-import { type MemberId, millis, peerOf } from '#lib/util/branded.js'
+import { type MemberId, peerOf } from '#lib/util/branded.js'
 import { streamOf } from '../random.js'
 import { nativeLinksOf, withStorage } from '../settings.js'
 import type { Canary } from '../storage/canaries.js'
@@ -32,22 +32,12 @@ export async function runChanges(seed: number, canary?: Canary, given = {}): Pro
   const world = new World({ ...settings, Workload: ChangesWorkload, wraps: canary?.wraps })
   world.note(JSON.stringify(settings))
   canary?.plant?.(world)
-  if (world.settings.copies === 2) shareVersions(world)
   await new Operator(world).run()
   return world.outcome
 }
 
 function isOutdated(member): boolean {
   return rootOf(member)?.rows.maintenance.isOutdated === true
-}
-
-/** Reports the problem by which a primary decides to hand over, as a real member does. */
-function shareVersions(world: World): void {
-  for (const member of world.pair.members) {
-    const causes = isOutdated(member) ? { 'code-outdated': 'older than a table' } : {}
-    if (member.isRunning && member.state.role !== 'stopped') member.server.shareProblems(causes)
-  }
-  world.clock.setTimer(millis(250), () => shareVersions(world))
 }
 
 class Operator {

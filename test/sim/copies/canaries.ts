@@ -247,10 +247,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   'older-code-stays-primary': {
     breaks: 'S14',
     firstSeed: 7,
-    ...inMembers((_, server) => {
-      const share = server.shareProblems.bind(server)
-      server.shareProblems = (causes) => share({ ...causes, 'code-outdated': undefined })
-    }),
+    ...inMembers((_, server) => Object.defineProperty(server, 'needsSwitchover', { value: false })),
   },
   'no-end-note': {
     breaks: 'S2',
