@@ -482,7 +482,7 @@ t.test('no missing object hides the calls of a slower clock', async (t) => {
     results.add(found.code ?? (found.mayLackCalls ? 'warned' : idsOf(found.calls)))
     objects.set(key, object)
   }
-  t.same([...results].sort(), ['1,2', 'ERR_HOTPAIR_STORAGE_DAMAGED', 'warned'])
+  t.same([...results].sort(), ['1,2', 'ERR_HOTPAIR_STORAGE_DAMAGED'])
 })
 
 t.test('the calls of a slower clock that the archive has skipped are a gap', async (t) => {
