@@ -8,6 +8,7 @@ import type { Orphans } from '../api/events.js'
 import type { CallbackOwner, Following, HandlerRun, NamedCall } from '../api/program.js'
 import { pairingRecord, positionSwap, recordedEpoch } from '../core/claims.js'
 import type { CoreInput } from '../core/event.js'
+import { isFormerRecord } from '../core/former-folders.js'
 import { noArbiter } from '../core/roles/new-witness.js'
 import type { CoreConfig, State as CoreState } from '../core/state.js'
 import { step } from '../core/step.js'
@@ -21,6 +22,7 @@ import type { PeerLink } from '../ports/peer.js'
 import type { RuntimePorts, StorePort } from '../ports/runtime.js'
 import type { LoopPort, ServerOptions, ServerPort, TakeoverReport } from '../ports/server.js'
 import { ArbiterClaims, type ArbiterClaimsOptions } from '../runtime/arbiter-claims.js'
+import { hideFormerRecords } from '../runtime/former-records.js'
 import { Runtime } from '../runtime/runtime.js'
 import { Server } from '../server/server.js'
 import { Storage } from '../storage/storage.js'
@@ -222,7 +224,10 @@ export class Assembly<State> implements LoopPort {
     const swap = () =>
       positionSwap(this.runtime.state, this.server.storedPosition, this.runtime.config)
     const own = { clock: this.#clock, positionSwap: this.server.storage && swap }
-    this.#claims = new ArbiterClaims({ ...options, ...own })
+    const arbiter = this.runtime.config.hasTwoCopies
+      ? hideFormerRecords(options.arbiter, (record) => isFormerRecord(this.runtime.state, record))
+      : options.arbiter
+    this.#claims = new ArbiterClaims({ ...options, ...own, arbiter })
     if (this.#isBegun) this.#claims.open()
     return this.#claims
   }
@@ -251,6 +256,7 @@ export class Assembly<State> implements LoopPort {
       ...(permit && { permit }),
       ...(vote && { vote }),
       ...(formerWitness && { formerWitness }),
+      ...(this.votes?.folders && { folders: this.votes.folders }),
     }
     this.post({ type: 'opened', ...inherited })
     this.#unit?.poll()
@@ -402,6 +408,7 @@ export class Assembly<State> implements LoopPort {
       },
       votes: {
         store: (...args) => this.votes?.store(...args),
+        storeFolders: (...args) => this.votes?.storeFolders(...args),
         storeWitness: (isCurrent) =>
           this.votes?.storeWitness(isCurrent ? this.negotiation.arbiter : noArbiter),
       },

@@ -9,8 +9,10 @@
 
 import { type Epoch, epochOf, type Millis, millis, nextEpoch, peerOf } from '../util/branded.js'
 import { claimId, diskEpochOf, hasTail, positionId, positionOf } from '../util/claim-id.js'
+import { type FolderEpochs, witnessEpochOf } from '../util/folder-epochs.js'
 import type { Transition } from './effect.js'
 import type { EventContext } from './event.js'
+import { foldersOf } from './former-folders.js'
 import type {
   ArbiterRecord,
   Claim,
@@ -42,6 +44,7 @@ export function claim<Of extends State>(
   const next: ArbiterRecord = {
     ...record,
     claim: claimId(context.entropy, claimedDiskEpoch(state, purpose), claimsTail(state, purpose)),
+    ...(state.twoCopies && { folders: claimedFolders(state, purpose, record) }),
   }
   const highest = epochOf(Math.max(state.highest, record.epoch))
   const expected = arbiterRecord(state)
@@ -50,6 +53,15 @@ export function claim<Of extends State>(
     state: { ...state, claim: { purpose, record: next, expected }, highest },
     effects: [{ type: 'claim', expected, next, delay, ...log }],
   }
+}
+
+/** A witness without a record gets a new folder epoch. */
+function claimedFolders(state: State, purpose: ClaimPurpose, record: PairRecord): FolderEpochs {
+  const [own, replaced] = [foldersOf(state), arbiterRecord(state)]
+  const { a, b } = replaced?.folders ?? own
+  const witness = Math.max(own.witness, witnessEpochOf(replaced ?? { epoch: record.epoch }))
+  const admitted = 'admits' in purpose && { [peerOf(record.primary)]: record.epoch }
+  return { a: Math.max(own.a, a), b: Math.max(own.b, b), witness, ...admitted }
 }
 
 /** Whether this member commits nothing on one disk. Any peer with its disk may then replace it. */

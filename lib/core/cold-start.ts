@@ -191,7 +191,9 @@ export function needsVote(state: StartingState, self: MemberId): boolean {
   const hasMoved = twoCopies?.formerWitness !== undefined
   if (isOwnLog(other)) {
     const areVoters = peer?.presence.hasTwoCopies === true && mayVote(stored) && mayVote(other)
-    return hasMoved && areVoters && !other.isSolo
+    // Only a primary can have both members note an empty witness's folder.
+    const isNewFolder = twoCopies !== undefined && kept === 'nothing'
+    return (hasMoved || isNewFolder) && areVoters && !other.isSolo
   }
   const record = arbiterRecord(state)
   const isRecorded = record?.history === stored.history || (record && isGrantForLog(record, self))

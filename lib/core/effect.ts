@@ -17,6 +17,7 @@ import type {
   Verdict,
 } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, MemberId, Millis } from '../util/branded.js'
+import type { FolderEpochs } from '../util/folder-epochs.js'
 import type { LogPoint } from '../util/log-point.js'
 import type { TimerName } from './event.js'
 import type { ArbiterRecord, PairRecord, Permit, Presence } from './state.js'
@@ -82,6 +83,8 @@ export type InstantEffect =
   | { readonly type: 'store-vote'; readonly vote: Epoch }
   /** Notes the witness in use as the one whose tail continues the log, or none. A later vote implies it. */
   | { readonly type: 'store-witness'; readonly isCurrent: boolean }
+  /** Write them to the disk, and report `folders-stored`. */
+  | { readonly type: 'store-folders'; readonly folders: FolderEpochs }
   /** Ask the witness once for the state of its tail, and report `tail-checked`. */
   | { readonly type: 'check-tail' }
   /** Bring the log closer to the witness's tail, if possible, and report `recovered`. */
@@ -91,9 +94,15 @@ export type InstantEffect =
   | ({ readonly type: 'begin-history' } & HistoryStart)
   /**
    * Read the disk unless that is done, process the buffered frames except `skip`, and report
-   * `recovered`. With `isSalvaging`, give up the unusable part of the log.
+   * `recovered`. With `isSalvaging`, give up the unusable part of the log. With `isFormer`, a whole log counts
+   * as salvaged too.
    */
-  | { readonly type: 'recover'; readonly skip?: number; readonly isSalvaging?: true }
+  | {
+      readonly type: 'recover'
+      readonly skip?: number
+      readonly isSalvaging?: true
+      readonly isFormer?: true
+    }
   /** Request a state transfer from the primary. */
   | { readonly type: 'request-transfer' }
   /** Abort the running transfer and discard the frames buffered for it. */

@@ -10,6 +10,7 @@
 
 import type { SplitBrainWork } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, Instant, Millis } from '../util/branded.js'
+import type { FolderEpochs } from '../util/folder-epochs.js'
 import type {
   AnnouncedEnd,
   ArbiterRecord,
@@ -41,6 +42,7 @@ export type CoreInput =
       readonly vote?: Epoch
       /** Set unless the disk names the configured witness. See `TwoCopies`. */
       readonly formerWitness?: string
+      readonly folders?: FolderEpochs
     }
   /** The answer to the effect `recover`. */
   | { readonly type: 'recovered'; readonly stored: StoredState }
@@ -191,6 +193,8 @@ export type CoreInput =
   | { readonly type: 'tail-checked'; readonly tail: TailState | undefined }
   /** The answer to the effect `store-vote`. It never comes while the disk fails. */
   | { readonly type: 'vote-stored'; readonly vote: Epoch }
+  /** The answer to the effect `store-folders`, under the same condition. */
+  | { readonly type: 'folders-stored'; readonly folders: FolderEpochs }
   /** A solo primary now uses another arbiter, or none, as `CoreConfig.hasArbiter` says. */
   | { readonly type: 'arbiter-changed' }
   | { readonly type: 'close-asked' }
@@ -238,6 +242,14 @@ export type RoleEvent = Exclude<
   Event,
   | ArbiterEvent
   | { type: 'arbiter-reach' | 'record-lost' | 'permit-removed' | 'tail-checked' | 'vote-stored' }
-  | { type: 'close-asked' | 'broken' | 'state-released' | 'recovering' | 'diverged' }
+  | {
+      type:
+        | 'close-asked'
+        | 'broken'
+        | 'state-released'
+        | 'recovering'
+        | 'diverged'
+        | 'folders-stored'
+    }
   | { type: 'force-asked' | 'force-cancelled' | 'recovered' | 'stored' | 'arbiter-changed' }
 >

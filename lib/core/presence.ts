@@ -1,8 +1,10 @@
 /** Derives the content of a member's heartbeats from its state, so that the two cannot disagree. */
 
 import { type Epoch, epochOf } from '../util/branded.js'
+import { noFolderEpochs } from '../util/folder-epochs.js'
 import { claimedEpoch, partnerOf } from './claims.js'
 import type { Event } from './event.js'
+import { logEpochOf } from './former-folders.js'
 import type {
   CoreConfig,
   Presence,
@@ -134,13 +136,20 @@ function quorumPresence(state: State, config: CoreConfig): Partial<Presence> {
 }
 
 /** The claim permit keeps a peer with one copy from continuing on a mere step-down. */
-function twoCopiesPresence(state: State, { vote }: TwoCopies): Partial<Presence> {
+function twoCopiesPresence(state: State, { vote, storedFolders }: TwoCopies): Partial<Presence> {
   if (state.role === 'starting') {
     const ballot = mayVote(state.stored) && { ballot: { highest: state.highest, vote } }
     return { hasTwoCopies: true, ...ballot }
   }
   const repairNonce = state.role === 'primary' ? state.repair?.nonce : echoOfFollower(state)
-  return { hasTwoCopies: true, hasClaimPermit: true, ...(repairNonce && { repairNonce }) }
+  const isShared = state.peer?.presence.hasTwoCopies && ('primary' in state || 'mode' in state)
+  return {
+    hasTwoCopies: true,
+    hasClaimPermit: true,
+    ...(repairNonce && { repairNonce }),
+    ...(isShared && { folders: storedFolders ?? noFolderEpochs }),
+    ...(isShared && state.role === 'loading' && { logEpoch: logEpochOf(state) }),
+  }
 }
 
 /** Only a whole log can be compared. A restored one is an operator's choice. */

@@ -12,6 +12,7 @@
 
 import type { Mode, ResyncReason, Role, SplitBrainWork, Verdict } from '../api/events.js'
 import type { Epoch, HistoryId, Incarnation, Instant, MemberId, Millis } from '../util/branded.js'
+import type { FolderEpochs } from '../util/folder-epochs.js'
 import type { LogPoint } from '../util/log-point.js'
 
 /** What a member announces in every heartbeat. Derived from its state by `presenceOf`. */
@@ -65,6 +66,10 @@ export interface Presence {
   readonly hasTwoCopies?: true
   /** Set by a starting member with two copies whose log can be compared. */
   readonly ballot?: Ballot
+  /** What the disk of a primary or follower has, if both members have two copies. */
+  readonly folders?: FolderEpochs
+  /** Set with `folders` by a loading member. See `LoadingState`. */
+  readonly logEpoch?: number
 }
 
 /** What an election without the witness needs of each member (docs/PROTOCOL.md#two-copies). */
@@ -101,6 +106,10 @@ export interface TwoCopies {
    * outdated tail. The identity of the former one, or `noArbiter` if that is unknown or outdated too.
    */
   readonly formerWitness?: string
+  /** What this member goes by. Absent: all are 0. */
+  readonly folders?: FolderEpochs
+  /** What its disk has of that. */
+  readonly storedFolders?: FolderEpochs
 }
 
 /** How far a starting member with two copies has come. */
@@ -145,6 +154,8 @@ export interface Repair {
   readonly found: ArbiterRecord | undefined
   /** The epoch of the lost record. */
   readonly epoch: Epoch
+  /** With two copies, the primary has chosen the epoch of the witness's new folder. */
+  readonly hasNewFolder?: true
 }
 
 /** What a starting member has on its disk (docs/PROTOCOL.md#storage). */
@@ -217,6 +228,8 @@ export interface UnusableState extends LogEnd {
   readonly isSalvageable: boolean
   /** The files are damaged, and their last mark does not say solo. */
   readonly isDamagedCopy?: true
+  /** The files are whole, but the member has since worked with another folder. Heartbeats omit this. */
+  readonly isFormer?: true
 }
 
 /** Why a former standby resynchronizes, and how long it waits first. */
@@ -254,6 +267,8 @@ export interface ArbiterRecord extends PairRecord {
    * lost.
    */
   readonly claim: bigint
+  /** Written by members with two copies. */
+  readonly folders?: FolderEpochs
 }
 
 /** An unanswered compare-and-swap at the arbiter (docs/PROTOCOL.md#arbitration). */
@@ -280,8 +295,8 @@ export type ClaimPurpose =
   | { readonly type: 'take-over'; readonly verdict: Verdict | 'renounced' }
   /** Resume as primary after being fenced, because the peer will not continue. */
   | { readonly type: 'take-back' }
-  /** Continue without a standby, in a new epoch. For `isWaived`, see `TwoCopies`. */
-  | { readonly type: 'go-solo'; readonly isWaived?: true }
+  /** Continue without a standby, in a new epoch. For `isWaived`, see `TwoCopies`; for `admits`, `admitted`. */
+  | { readonly type: 'go-solo'; readonly isWaived?: true; readonly admits?: Incarnation }
   /** Bring the record up to date with the epoch in which this member already runs solo. */
   | { readonly type: 'record-solo' }
   /** Record the follower as in sync. `mirror` is undefined once the stream that it had has ended. */
@@ -403,6 +418,8 @@ export interface LoadingState extends CommonState {
   readonly history: HistoryId
   /** The member holds a complete state, possibly outdated, and so is not empty. */
   readonly hasState: boolean
+  /** With two copies, the last epoch of the log that it has brought, or 0. Absent if it was in sync. */
+  readonly logEpoch?: number
   /** As in `FencedState`. */
   readonly isDisplaced?: true
   /** The epoch from which this member has stepped down. */
@@ -499,6 +516,8 @@ export interface PrimaryState extends ForceableState {
    */
   readonly assumesNewPair?: true
   readonly repair?: Repair
+  /** With two copies, the joiner whose folder the record names as a new one. */
+  readonly admitted?: Incarnation
   /** When the running switchover began. Input is paused while it is set. Only in `paired`. */
   readonly switchingSince: Instant | undefined
   /**

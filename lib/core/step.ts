@@ -7,9 +7,11 @@
  */
 
 import { type Epoch, epochOf, type Incarnation, peerOf } from '../util/branded.js'
+import { areSameFolders } from '../util/folder-epochs.js'
 import { claimedEpoch, isForLostPeer } from './claims.js'
 import type { Effect, Transition } from './effect.js'
 import type { ArbiterEvent, Event, RoleEvent, TimerName } from './event.js'
+import { discountFormerPeer } from './former-folders.js'
 import { mayExcludeLastCopy } from './last-copy.js'
 import { revokePermit, updatePermit } from './permits.js'
 import { extendStepDownToClaim, presenceOf } from './presence.js'
@@ -21,6 +23,7 @@ import { applyWaiver, cancelForce, onForceAsked, resumeForce } from './roles/for
 import { onLoading } from './roles/loading.js'
 import { onRecordLost, repairRecord } from './roles/lost-record.js'
 import { onArbiterChanged, recordAtNewArbiter } from './roles/new-arbiter.js'
+import { noteFolders, onFoldersStored } from './roles/new-folders.js'
 import { settleWitness } from './roles/new-witness.js'
 import {
   giveConsent,
@@ -70,7 +73,10 @@ export function initialState(draw: bigint): StartingState {
 
 /** Applies one event. The runtime stores the returned state and executes the effects in order. */
 export function step(state: State, received: Event, config: CoreConfig): Transition<State> {
-  const event = received.type === 'heard' ? extendStepDownToClaim(received) : received
+  const event =
+    received.type === 'heard'
+      ? discountFormerPeer(extendStepDownToClaim(received), state, config.self)
+      : received
   if (event.type === 'close-asked' || event.type === 'broken')
     return endSwitchover(state, stop(state, event.type, config), event)
   const observed = updatePeer(state, event, config)
@@ -81,7 +87,7 @@ export function step(state: State, received: Event, config: CoreConfig): Transit
     next.twoCopies ? runElection(next, event, config) : stay(next),
   )
   const noted = chain(elected, (next) => settleWitness(next, config))
-  const followed = chain(noted, (next) => followUp(next, event, config))
+  const followed = chain(chain(noted, noteFolders), (next) => followUp(next, event, config))
   const settled = chain(followed, (next) => updatePermit(next, config))
   return announceChanges(state, endSwitchover(state, applyWaiver(state, settled), event), config)
 }
@@ -109,6 +115,7 @@ function decide(state: State, event: LiveEvent, config: CoreConfig): Transition<
   if (event.type === 'permit-removed') return onPermitRemoved(state, event, config)
   if (event.type === 'tail-checked') return onTailChecked(state, event, config)
   if (event.type === 'vote-stored') return onVoteStored(state, event.vote)
+  if (event.type === 'folders-stored') return onFoldersStored(state, event.folders)
   if (isTimer(event, 'election')) return onElectionWindow(state, config)
   if (isTimer(event, 'outage')) return onOutageLasting(state, event, config)
   if (isTimer(event, 'permit')) return onPermitOverdue(state, event, config)
@@ -299,7 +306,9 @@ function isSamePresence(one: Presence, other: Presence): boolean {
     one.repairNonce === other.repairNonce &&
     one.consent === other.consent &&
     one.ballot?.highest === other.ballot?.highest &&
-    one.ballot?.vote === other.ballot?.vote
+    one.ballot?.vote === other.ballot?.vote &&
+    one.logEpoch === other.logEpoch &&
+    areSameFolders(one.folders, other.folders)
   )
 }
 

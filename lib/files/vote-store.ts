@@ -1,15 +1,17 @@
 /**
- * Keeps a member's last vote and its witness in its storage folder (docs/PROTOCOL.md#two-copies). Inside the
- * envelope of `wire/record-file.ts`:
+ * Keeps a member's last vote, its witness and the folder epochs in its storage folder
+ * (docs/PROTOCOL.md#two-copies). Inside the envelope of `wire/record-file.ts`:
  *
- *     u48 vote, little-endian │ the witness's identity in UTF-8, or nothing
+ *     u48 vote │ the witness's identity in UTF-8, or nothing │ u8 zero and 3 × u48 folder epochs, or nothing
  *
- * Failed writes are retried until one succeeds.
+ * Little-endian. Failed writes are retried until one succeeds.
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
 import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
+import { type FolderEpochs, folderParties, readFolderEpochs } from '../util/folder-epochs.js'
+import { maxU48 } from '../wire/packet.js'
 import { decodeRecordFile, encodeRecordFile } from '../wire/record-file.js'
 import { AtomicFile, type Files } from './atomic-file.js'
 import { fileStem } from './file-name.js'
@@ -23,7 +25,13 @@ interface VoteStoreOptions {
   readonly member: MemberId
 }
 
+interface Listeners {
+  readonly onVote?: (vote: Epoch) => void
+  readonly onFolders?: (folders: FolderEpochs) => void
+}
+
 const voteBytes = 6
+const foldersBytes = 1 + 6 * folderParties.length
 const retryMs = millis(1_000)
 
 export class VoteStore {
@@ -33,13 +41,15 @@ export class VoteStore {
   damage: PairError | undefined
   /** The one whose tail may continue the log. The disk may not have it yet. */
   witness: string | undefined
+  /** The disk may not have them yet. */
+  folders: FolderEpochs | undefined
   /** Why the last write has failed. */
   failure: string | undefined
   readonly #options: VoteStoreOptions
   readonly #file: AtomicFile
   #vote: Epoch = epochOf(0)
   /** Set while the disk lacks something. A change replaces the object. */
-  #wanted: { readonly onStored: ((vote: Epoch) => void) | undefined } | undefined
+  #wanted: Listeners | undefined
   #isWriting = false
 
   private constructor(options: VoteStoreOptions) {
@@ -64,7 +74,11 @@ export class VoteStore {
       const fields = Buffer.from(content)
       this.inherited = epochOf(fields.readUIntLE(0, voteBytes))
       this.#vote = this.inherited
-      this.witness = fields.toString('utf8', voteBytes) || undefined
+      const zeroAt = fields.indexOf(0, voteBytes)
+      const end = zeroAt < 0 ? fields.length : zeroAt
+      this.witness = fields.toString('utf8', voteBytes, end) || undefined
+      if (fields.length - end >= foldersBytes)
+        this.folders = readFolderEpochs((index) => fields.readUIntLE(end + 1 + 6 * index, 6))
       return
     }
     const text = `${this.#file.path} is damaged or cannot be read; this member writes it again. Check the disk`
@@ -80,13 +94,20 @@ export class VoteStore {
   /** See `VotePort`. */
   store(vote: Epoch, onStored: (vote: Epoch) => void): void {
     this.#vote = vote
-    this.#wanted = { onStored }
+    this.#wanted = { ...this.#wanted, onVote: onStored }
     this.#write()
   }
 
   storeWitness(identity: string): void {
     this.witness = identity
-    this.#wanted = { onStored: this.#wanted?.onStored }
+    this.#wanted = { ...this.#wanted }
+    this.#write()
+  }
+
+  /** See `VotePort`. */
+  storeFolders(folders: FolderEpochs, onStored: (folders: FolderEpochs) => void): void {
+    this.folders = folders
+    this.#wanted = { ...this.#wanted, onFolders: onStored }
     this.#write()
   }
 
@@ -99,8 +120,8 @@ export class VoteStore {
     const { pair, clock } = this.#options
     const wanted = this.#wanted
     if (wanted === undefined || this.#isWriting) return
-    const vote = this.#vote
-    const content = Buffer.concat([Buffer.alloc(voteBytes), Buffer.from(this.witness ?? '')])
+    const [vote, folders] = [this.#vote, this.folders]
+    const content = encodeContent(vote, this.witness, folders)
     const next = () => {
       this.#isWriting = false
       this.#write()
@@ -108,7 +129,8 @@ export class VoteStore {
     const onSaved = () => {
       if (this.#wanted === wanted) this.#wanted = undefined
       this.failure = undefined
-      wanted.onStored?.(vote)
+      wanted.onVote?.(vote)
+      if (folders) wanted.onFolders?.(folders)
       next()
     }
     const onFailed = (error: unknown) => {
@@ -116,10 +138,21 @@ export class VoteStore {
       this.failure = `cannot write ${this.#file.path}: ${reasonOf(error)}`
       clock.setTimer(retryMs, next, 'periodic')
     }
-    content.writeUIntLE(vote, 0, voteBytes)
     this.#isWriting = true
     this.#file
       .save(encodeRecordFile('vote', pair, content))
       .then(() => clock.defer(onSaved), onFailed)
   }
+}
+
+function encodeContent(
+  vote: Epoch,
+  witness: string | undefined,
+  folders: FolderEpochs | undefined,
+): Buffer {
+  const [head, end] = [Buffer.alloc(voteBytes), Buffer.alloc(folders ? foldersBytes : 0)]
+  head.writeUIntLE(vote, 0, voteBytes)
+  for (const [index, party] of folderParties.entries())
+    if (folders) end.writeUIntLE(Math.min(folders[party], maxU48), 1 + 6 * index, 6)
+  return Buffer.concat([head, Buffer.from(witness ?? ''), end])
 }

@@ -228,6 +228,8 @@ export function coldStartReason(
   const [subject, other] = [`member ${self}`, `member ${peerOf(self)}`]
   const theirs = peer?.condition === 'alive' ? peer.presence : undefined
   if (stored?.kind === 'recovering') return `${subject} is recovering its state from disk`
+  if (stored?.kind === 'unusable' && stored.isFormer)
+    return `${subject} has files from before its storage folder was last replaced; start ${other}, start ${subject} with its later folder, or force it and give up the calls that it lacks`
   if (stored?.kind === 'unusable') {
     return `${subject} cannot use its stored state, and waits for ${other} or an operator`
   }
@@ -295,7 +297,7 @@ function newWitnessReason({ twoCopies, peer }: StartingState, self: MemberId): s
   const hasState = peer?.condition === 'alive' && !peer.presence.isBlank
   const force = `force ${hasState ? 'the member with the later state' : `member ${self}`} and give up any calls in a log tail`
   if (former === undefined)
-    return `the witness has no record of that state; start the witness with the folder that it had, whose log tail may have answered calls, or ${start}; if both are lost, ${force}`
+    return `the witness has no record of that state; start the witness with the folder that it last had, whose log tail may have answered calls, or ${start}; if both are lost, ${force}`
   return former === noArbiter
     ? `its disk does not show that it has used this witness with two copies; ${start}, or ${force}`
     : `its witness has changed; ${start}, or start member ${self} with its former arbiter, ${former}, whose log tail may have answered calls; if both are lost, ${force}`

@@ -4,6 +4,7 @@ import type { PairEvent } from '../api/events.js'
 import type { CoreInput } from '../core/event.js'
 import type { ArbiterRecord, PairRecord, Permit, Presence, State } from '../core/state.js'
 import type { Epoch, Millis } from '../util/branded.js'
+import type { FolderEpochs } from '../util/folder-epochs.js'
 import type { LogPoint } from '../util/log-point.js'
 import type { ClockPort } from './clock.js'
 import type { ServerPort } from './server.js'
@@ -50,6 +51,8 @@ export interface VotePort {
   store(vote: Epoch, onStored: (vote: Epoch) => void): void
   /** See the effect `store-witness`. */
   storeWitness(isCurrent: boolean): void
+  /** Calls `onStored` once the disk has them, or with what has replaced them meanwhile. */
+  storeFolders(folders: FolderEpochs, onStored: (folders: FolderEpochs) => void): void
 }
 
 /** A `PairEvent` without its timestamp. */

@@ -186,7 +186,11 @@ export interface ServerPort {
   /** Set with `storage.copies: 2`. */
   readonly secondCopy?: SecondCopyPort | undefined
   /** Reports what this member has stored. */
-  recover(options: { readonly skip?: number; readonly isSalvaging?: boolean }): void
+  recover(options: {
+    readonly skip?: number
+    readonly isSalvaging?: boolean
+    readonly isFormer?: boolean
+  }): void
   /** Starts a history, with this member as its solo primary. */
   beginHistory(start: HistoryStart): void
   /** Continues as primary in a new epoch, without waiting for acknowledgements. */

@@ -36,6 +36,7 @@ type RuntimeEffectType =
   | 'remove-permit'
   | 'store-vote'
   | 'store-witness'
+  | 'store-folders'
   | 'emit-role'
   | 'emit-mode'
   | 'emit-resync'

@@ -210,6 +210,10 @@ export class Runtime {
         )
       case 'store-witness':
         return this.#ports.votes?.storeWitness(effect.isCurrent)
+      case 'store-folders':
+        return this.#ports.votes?.storeFolders(effect.folders, (folders) =>
+          this.post({ type: 'folders-stored', folders }),
+        )
       case 'read-arbiter':
         return this.#ports.arbiter?.read()
       case 'claim':

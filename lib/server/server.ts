@@ -100,7 +100,7 @@ export interface StoragePort<State> extends Durability, TransferStorage<State> {
   /** `heldFrames` counts those processed or in the backlog, while the member is primary or follows one. */
   brokenInvariant(heldFrames: number | undefined): string | undefined
   /** Applies the effect `recover`. The caller has processed the backlog. */
-  recover(isSalvaging: boolean): void
+  recover(isSalvaging: boolean, isFormer: boolean): void
   /**
    * Writes the rest of the log and a last snapshot. Resolves with whether the disk has every frame.
    * After an internal failure, `isClean` is false.
@@ -529,9 +529,13 @@ export class Server<State> implements ServerPort {
     return this.storage?.secondCopy
   }
 
-  recover({ skip, isSalvaging = false }: Parameters<ServerPort['recover']>[0]): void {
+  recover({
+    skip,
+    isSalvaging = false,
+    isFormer = false,
+  }: Parameters<ServerPort['recover']>[0]): void {
     this.standby.finish(skip === undefined ? {} : { skip })
-    this.storage?.recover(isSalvaging)
+    this.storage?.recover(isSalvaging, isFormer)
   }
 
   beginHistory(start: HistoryStart): void {

@@ -272,7 +272,8 @@ export class Storage<State> implements StoragePort<State> {
     })
   }
 
-  recover(isSalvaging: boolean): void {
+  recover(isSalvaging: boolean, isFormer = false): void {
+    if (isFormer) this.folder.beginSalvage()
     if (this.#replica.isReleased) void this.#startup.recoverReleased(() => this.#stopLogging())
     else this.#startup.recover(isSalvaging)
   }

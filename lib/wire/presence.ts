@@ -35,12 +35,17 @@
  *
  *     88 u48 highest epoch   96 u48 vote
  *
+ * If its peer has two copies too, a primary or follower sets flag 8 at 41, and has in place of the split brain:
+ *
+ *     96 3 × u48 folder epochs   114 u48 last epoch of the log that a loading member has brought
+ *
  * Little-endian. Reserved bytes must be zero, so that a later version can use them.
  */
 
 import type { Mode, ResyncReason, Role, SplitBrainWork } from '../api/events.js'
 import type { Presence, ResyncInfo, StoredState } from '../core/state.js'
 import { type Epoch, epochOf, incarnationOf, millis } from '../util/branded.js'
+import { folderParties, readFolderEpochs } from '../util/folder-epochs.js'
 import { bitsOf, epochAt, historyFromBytes, historyToBytes, safeIntegerAt } from './fields.js'
 import { maxU48 } from './packet.js'
 
@@ -67,6 +72,7 @@ const quorumVersion = 1
 const startingPermitFlag = 32
 const givenWayFlag = 64
 const twoCopiesFlag = 128
+const foldersFlag = 8
 const ballotVersion = 2
 const storedKinds = [undefined, 'recovering', 'empty', 'recovered', 'unusable'] as const
 
@@ -106,13 +112,16 @@ export function encodePresence(presence: Presence): Uint8Array {
 
 function writeQuorum(bytes: Buffer, presence: Presence): void {
   const { role, stored, consent, hasClaimPermit, honoursPermit, repairNonce = 0 } = presence
-  const { hasTwoCopies, ballot } = presence
+  const { hasTwoCopies, ballot, folders, logEpoch = 0 } = presence
   if (role === 'starting' && hasTwoCopies) bytes.writeUInt8(bytes.readUInt8(55) | twoCopiesFlag, 55)
   if (role !== 'starting') {
-    const flags = bitsOf([hasClaimPermit, honoursPermit, hasTwoCopies])
+    const flags = bitsOf([hasClaimPermit, honoursPermit, hasTwoCopies, folders !== undefined])
     if (flags === 0 && repairNonce === 0) return
     bytes.set([quorumVersion, flags], 40)
     bytes.writeUInt32LE(repairNonce, 44)
+    const epochs = folders ? [...folderParties.map((party) => folders[party]), logEpoch] : []
+    for (const [index, epoch] of epochs.entries())
+      bytes.writeUIntLE(Math.min(epoch, maxU48), 96 + 6 * index, 6)
   } else if (ballot && ballot.highest <= maxU48) {
     bytes.writeUIntLE(ballot.highest, 88, 6)
     bytes.writeUIntLE(ballot.vote, 96, 6)
@@ -145,6 +154,10 @@ function quorumAt(bytes: Buffer, role: Role): Partial<Presence> {
     ...(flags & 2 && { honoursPermit: true }),
     ...(flags & 4 && { hasTwoCopies: true }),
     ...(repairNonce && { repairNonce }),
+    ...(flags & foldersFlag && {
+      folders: readFolderEpochs((index) => bytes.readUIntLE(96 + 6 * index, 6)),
+      ...(role === 'loading' && { logEpoch: bytes.readUIntLE(114, 6) }),
+    }),
   }
 }
 
@@ -226,11 +239,12 @@ export function decodePresence(bytes: Uint8Array, fixedSettings = 0n): Presence 
   const hasLost = view.getUint8(80) > 0
   const isLostValid = hasLost || (view.getUint8(81) === 0 && view.getUint32(84) === 0)
   if (view.getUint8(80) >= reasons.length || !isLostValid) return undefined
-  const weight = weightAt(view)
-  if (weight === 'invalid') return undefined
   const inSync = view.getBigUint64(48, true)
   const drawEcho = view.getBigUint64(40, true)
   const hasDigest = role !== 'starting' && drawEcho === fixedSettings
+  const quorum = hasDigest ? {} : quorumAt(Buffer.from(bytes), role)
+  const weight = quorum.folders && view.getBigUint64(88) === 0n ? undefined : weightAt(view)
+  if (weight === 'invalid') return undefined
   return {
     role,
     mode: modes[view.getUint8(2)],
@@ -247,7 +261,7 @@ export function decodePresence(bytes: Uint8Array, fixedSettings = 0n): Presence 
     weight,
     settings: view.getBigUint64(72, true),
     ...(role === 'starting' && storedAt(Buffer.from(bytes), epoch)),
-    ...(!hasDigest && quorumAt(Buffer.from(bytes), role)),
+    ...quorum,
   }
 }
 

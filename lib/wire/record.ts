@@ -5,10 +5,11 @@
  * compare them without decoding. The in-sync members are therefore sorted and unique, and decoding
  * rejects any other order.
  *
- *      0 u8 version (1)   1 u8 primary (0 a, 1 b)   2 u8 count of members in sync   3 u8 zero
+ *      0 u8 version       1 u8 primary (0 a, 1 b)   2 u8 count of members in sync   3 u8 zero
  *      4 u32 zero         8 u64 epoch              16 16 bytes history
  *     32 16 bytes claim
  *     48 count × ( u64 incarnation, u8 member, 7 bytes zero ), sorted by member, then incarnation
+ *      … in version 2, which only members with two copies write: 3 × u64 folder epochs
  *      … u32 CRC-32C of all preceding bytes
  *
  * Little-endian, except for history and claim, which are big-endian.
@@ -16,6 +17,7 @@
 
 import type { ArbiterRecord, InSyncMember } from '../core/state.js'
 import { historyId, incarnationOf } from '../util/branded.js'
+import { folderParties, readFolderEpochs } from '../util/folder-epochs.js'
 import { crc32c } from './crc32c.js'
 import { epochAt, idFromBytes, idToBytes, members } from './fields.js'
 
@@ -24,12 +26,15 @@ export type { ArbiterRecord } from '../core/state.js'
 /** The maximum number of in-sync incarnations. A pair needs two; the limit bounds forged input. */
 export const maxHolders = 8
 
-const version = 1
+const plainVersion = 1
+const foldersVersion = 2
+const foldersBytes = 8 * folderParties.length
 const headerBytes = 48
 const holderBytes = 16
 const checksumBytes = 4
 
-export const maxRecordBytes: number = headerBytes + maxHolders * holderBytes + checksumBytes
+export const maxRecordBytes: number =
+  headerBytes + maxHolders * holderBytes + foldersBytes + checksumBytes
 
 /**
  * The order of `inSync` does not affect the result.
@@ -44,9 +49,11 @@ export function encodeRecord(record: ArbiterRecord): Uint8Array {
     )
   if (record.claim < 0n || record.claim >= 1n << 128n)
     throw new RangeError(`a claim must be 0 to 2^128 - 1, not ${record.claim}`)
-  const bytes = new Uint8Array(headerBytes + holders.length * holderBytes + checksumBytes)
+  const { folders } = record
+  const foldersAt = headerBytes + holders.length * holderBytes
+  const bytes = new Uint8Array(foldersAt + (folders ? foldersBytes : 0) + checksumBytes)
   const view = new DataView(bytes.buffer)
-  view.setUint8(0, version)
+  view.setUint8(0, folders ? foldersVersion : plainVersion)
   view.setUint8(1, members.indexOf(record.primary))
   view.setUint8(2, holders.length)
   view.setBigUint64(8, BigInt(record.epoch), true)
@@ -57,14 +64,18 @@ export function encodeRecord(record: ArbiterRecord): Uint8Array {
     view.setBigUint64(at, incarnation, true)
     view.setUint8(at + 8, members.indexOf(member))
   })
+  for (const [index, party] of folderParties.entries())
+    if (folders) view.setBigUint64(foldersAt + 8 * index, BigInt(folders[party]), true)
   const end = bytes.length - checksumBytes
   view.setUint32(end, crc32c(bytes.subarray(0, end)), true)
   return bytes
 }
 
-/** Returns undefined if `bytes` is not a canonical record of this version. Never throws. */
+/** Returns undefined if `bytes` is not a canonical record of a known version. Never throws. */
 export function decodeRecord(bytes: Uint8Array): ArbiterRecord | undefined {
-  const count = (bytes.length - headerBytes - checksumBytes) / holderBytes
+  const hasFolders = bytes[0] === foldersVersion
+  const foldersAt = bytes.length - checksumBytes - (hasFolders ? foldersBytes : 0)
+  const count = (foldersAt - headerBytes) / holderBytes
   if (!Number.isInteger(count) || count < 0 || count > maxHolders) return undefined
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const end = bytes.length - checksumBytes
@@ -72,12 +83,15 @@ export function decodeRecord(bytes: Uint8Array): ArbiterRecord | undefined {
   const primary = members[view.getUint8(1)]
   const epoch = epochAt(view, 8)
   const inSync = holdersAt(view, count)
-  if (view.getUint8(0) !== version || view.getUint8(2) !== count) return undefined
+  if ((!hasFolders && bytes[0] !== plainVersion) || view.getUint8(2) !== count) return undefined
   if (view.getUint8(3) !== 0 || view.getUint32(4) !== 0) return undefined
   if (primary === undefined || epoch === undefined || inSync === undefined) return undefined
   const claim = BigInt(`0x${idFromBytes(bytes.subarray(32, 48))}`)
   const history = historyId(idFromBytes(bytes.subarray(16, 32)))
-  return { history, epoch, primary, inSync, claim }
+  const record = { history, epoch, primary, inSync, claim }
+  if (!hasFolders) return record
+  const folders = readFolderEpochs((index) => epochAt(view, foldersAt + 8 * index) ?? -1)
+  return folderParties.every((party) => folders[party] >= 0) ? { ...record, folders } : undefined
 }
 
 /** Whether the records are equal, or both absent. */

@@ -50,6 +50,7 @@ import {
   candidate,
   claimed,
   claimOf,
+  folders,
   formerRecord,
   idle,
   tailChecked,
@@ -68,7 +69,7 @@ const nextWindow = { type: 'set-timer', name: 'election', delay: a.window } as c
 const checkTail = { type: 'check-tail' } as const
 const storeVote = (vote: number) => ({ type: 'store-vote', vote })
 const voteStored = (vote: number): CoreInput => ({ type: 'vote-stored', vote: epochOf(vote) })
-const peersRecord = { ...soloRecord('b', 102), claim: tailClaim }
+const peersRecord = { ...soloRecord('b', 102), claim: tailClaim, folders }
 
 /** The effects by which a becomes primary of the recovered history, without its heartbeat. */
 function beginning(wasLastPrimary: boolean) {

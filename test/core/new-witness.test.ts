@@ -8,7 +8,16 @@ import { coldStartReason } from '#lib/health/readiness.js'
 import { epochOf } from '#lib/util/branded.js'
 import { claimId } from '#lib/util/claim-id.js'
 import { Core, empty, exchange, force, otherHistory, recovered, soloRecord } from './disks.js'
-import { decide, loading, other, peer, presence, primary, standby } from './states.js'
+import {
+  decide,
+  loading,
+  other,
+  peer,
+  presence,
+  primary,
+  primaryPresence,
+  standby,
+} from './states.js'
 import {
   a,
   actions,
@@ -168,7 +177,8 @@ t.test('two logs are compared beside a witness without the record', async (t) =>
     new Core(config).start(recovered()).apply({ type: 'kept', kept: undefined }),
   )
   exchange(own, other)
-  t.ok(own.last('claim'))
+  t.match(own.last('store-vote'), { vote: 1_001 })
+  t.equal(own.last('claim'), undefined)
 })
 
 t.test(
@@ -224,7 +234,11 @@ t.test('the new witness counts once it names this primary, or the member is in s
   t.strictSame(noted(primary({ twoCopies: moved, kept: 'nothing' })), [false])
   t.strictSame(noted(loading({ twoCopies: moved, phase: 'asking' })), [])
   t.strictSame(noted(loading({ twoCopies: moved, phase: 'catching-up' })), [false])
-  t.strictSame(decide(standby({ twoCopies: left }), idle, a).state.twoCopies, twoCopies)
+  const following = standby({
+    twoCopies: left,
+    peer: peer(primaryPresence({ hasTwoCopies: true })),
+  })
+  t.strictSame(decide(following, idle, a).state.twoCopies, twoCopies)
 })
 
 t.test('only a primary that was forced to one copy adopts the witness of its peer', async (t) => {

@@ -105,6 +105,7 @@ const inputs: readonly CoreInput[] = [
   ...disks.map((stored) => heard(reporting(stored))),
   ...[0, 102, 103].map((vote) => heard(voter(recovered(), vote))),
   ...epochs.map((vote) => ({ type: 'vote-stored', vote }) as const),
+  { type: 'folders-stored', folders: { a: 103, b: 0, witness: 101 } },
   { type: 'tail-checked', tail: undefined },
   tailChecked(),
   tailChecked({ isOpen: false }),

@@ -41,6 +41,7 @@ import {
   candidate,
   claimed,
   claimOf,
+  folders,
   formerRecord,
   idle,
   ownRecord,
@@ -233,6 +234,8 @@ t.test("a peer's consent does not replace the claim", async (t) => {
 
 const nonce = 9
 const repair = { nonce, found: undefined, epoch: baseEpoch }
+const restoring = (id = undefined) =>
+  claimOf(undefined, { ...claimed(103, id), folders: { ...folders, witness: 103 } })
 const recordLost = { type: 'record-lost', found: undefined, newest: ownRecord } as const
 
 t.test("a solo primary restores a lost record only after its follower's echo", async (t) => {
@@ -245,11 +248,12 @@ t.test("a solo primary restores a lost record only after its follower's echo", a
     t.equal(presenceOf(state, a).repairNonce, nonce)
     t.strictSame(actions(state, heard(follower({ repairNonce: nonce + 2 }))), [])
     t.strictSame(actions(state, heard(follower({ role: 'fenced', repairNonce: nonce }))), [])
-    t.strictSame(actions(state, heard(follower({ repairNonce: nonce }))), [
-      claimOf(undefined, claimed(103)),
-    ])
+    const next = { ...folders, witness: 102 }
+    const echo = heard(follower({ repairNonce: nonce, folders: next }))
+    const { state: storing } = decide(state, echo, a)
+    t.strictSame(actions(storing, { type: 'folders-stored', folders: next }), [restoring()])
   }
-  t.strictSame(actions(solo(oneCopy), recordLost), [claimOf(undefined, claimed(103, withoutTail))])
+  t.strictSame(actions(solo(oneCopy), recordLost), [restoring(withoutTail)])
 })
 
 transition('a loading member notes that the record is lost', {
@@ -277,6 +281,7 @@ t.test("a follower echoes its primary's nonce only if it lacks the record too", 
   for (const over of silent) t.equal(echo(over), undefined)
 })
 
+const besideOneCopy = { twoCopies: { vote: twoCopies.vote }, peer: peer(primaryPresence()) }
 const hung: CoreInput = { type: 'hung', incarnation: other, frameNo: 0 }
 
 t.test('a loading member leaves a primary that stays hung', async (t) => {
@@ -291,7 +296,7 @@ t.test('a loading member leaves a primary that stays hung', async (t) => {
     roleEmitted(joining(), starting(), 'peer-lost'),
     ...recoveringAgain,
   ])
-  t.strictSame(actions(joining({ peer: peer(primaryPresence()) }), hung, b), [], 'one copy')
+  t.strictSame(actions(joining(besideOneCopy), hung, b), [], 'one copy')
 })
 
 ignored('it stays with a primary that has recovered', joining(), timer('hang'), b)

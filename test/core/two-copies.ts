@@ -20,15 +20,25 @@ import { baseEpoch, decide, entropy, noEpoch, recordOf, starting } from './state
 const mode = { hasArbiter: true, hasTwoCopies: true }
 export const a: CoreConfig = withStorage('a', mode)
 export const b: CoreConfig = withStorage('b', mode)
-export const twoCopies: TwoCopies = { vote: noEpoch }
+/** No folder has been replaced since the pair began. */
+export const folders = { a: 0, b: 0, witness: baseEpoch }
+export const twoCopies: TwoCopies = { vote: noEpoch, folders, storedFolders: folders }
 
 export const tailClaim: bigint = claimId(1n, baseEpoch, true)
 /** Names both running members. */
-export const bothRecord: ArbiterRecord = { ...recordOf('a', baseEpoch, true), claim: tailClaim }
+export const bothRecord: ArbiterRecord = {
+  ...recordOf('a', baseEpoch, true),
+  claim: tailClaim,
+  folders,
+}
 /** Names only the running member a. */
-export const ownRecord: ArbiterRecord = { ...recordOf('a', baseEpoch), claim: tailClaim }
+export const ownRecord: ArbiterRecord = { ...recordOf('a', baseEpoch), claim: tailClaim, folders }
 /** Names only a former process of member a. */
-export const formerRecord: ArbiterRecord = { ...soloRecord('a', baseEpoch), claim: tailClaim }
+export const formerRecord: ArbiterRecord = {
+  ...soloRecord('a', baseEpoch),
+  claim: tailClaim,
+  folders,
+}
 
 export const timer = (name: TimerName): CoreInput => ({ type: 'timer', name })
 /** An event that no role acts on, so that only the rules which follow every event apply. */
@@ -54,7 +64,7 @@ export function voter(stored: StoredState, vote = 0, highest = Math.max(vote, 10
 
 /** The record by which member a claims `epoch`. */
 export function claimed(epoch: number, id = claimId(entropy, baseEpoch, true)): ArbiterRecord {
-  return { ...recordOf('a', epochOf(epoch)), claim: id }
+  return { ...recordOf('a', epochOf(epoch)), claim: id, folders }
 }
 
 export function claimOf(expected: ArbiterRecord | undefined, next: ArbiterRecord) {

@@ -497,6 +497,50 @@ for (const isInPlace of [false, true]) {
   })
 }
 
+/** As for a volume that is not mounted. Returns a function that mounts it. A rename makes no copy. */
+function unmount(folder) {
+  renameSync(folder, `${folder}.volume`)
+  mkdirSync(folder, { mode: 0o700 })
+  return () => {
+    rmSync(folder, { recursive: true })
+    renameSync(`${folder}.volume`, folder)
+  }
+}
+
+const startParty = (pair, name) => (name === 'witness' ? pair.startWitness() : pair.start(name))
+
+for (const [late, behind, reason] of [
+  ['witness', 'standby', /the witness has no record of that state/],
+  ['standby', 'primary', /the witness has no record|waits for member/],
+  ['standby', 'witness', /files from before its storage folder was last replaced/],
+]) {
+  t.test(`a ${late}'s former folder and the ${behind} wait for the other holder`, async (t) => {
+    const { pair, client, ...roles } = await open(t, { timing: shortTiming })
+    const [party, lagging] = [late, behind].map((name) => roles[name] ?? name)
+    const holder = [...ids, 'witness'].find((name) => name !== party && name !== lagging)
+    await client.call('add')
+    await pair.kill(party)
+    const mount = unmount(party === 'witness' ? join(pair.folder, party) : pair.diskOf(party))
+    await startParty(pair, party)
+    const hasRecord = () =>
+      readdirSync(join(pair.folder, 'witness')).some((name) => name.endsWith('.record'))
+    await eventually(hasRecord, 'the record')
+    await pair.untilReady(roles.standby)
+    await pair.kill(lagging)
+    t.equal(await client.call('add'), 2)
+    await pair.kill([party, holder])
+    mount()
+    for (const name of [party, lagging]) await startParty(pair, name)
+    const asked = lagging === 'witness' ? party : lagging
+    await pair.untilStatus(asked, ({ readiness }) => reason.test(readiness.because))
+    const next = client.call('add')
+    t.equal(await Promise.race([next, sleep(2_000, 'waits')]), 'waits')
+    await startParty(pair, holder)
+    t.equal(await next, 3)
+    await pair.untilPaired()
+  })
+}
+
 t.test('one force continues a copy with the calls of the tail, in a new history', async (t) => {
   const { pair, client, primary, standby } = await open(t, { timing: shortTiming })
   await pair.kill(standby)

@@ -50,6 +50,16 @@ t.test('a record survives a round trip', async () => {
   )
 })
 
+t.test('a record with folder epochs has version 2, and any other keeps version 1', async (t) => {
+  const plain = recordOf({ epoch: 101 })
+  const record = { ...plain, folders: { a: 0, b: 2 ** 53 - 1, witness: 101 } }
+  const bytes = encodeRecord(record)
+  t.strictSame([encodeRecord(plain)[0], bytes[0]], [1, 2])
+  t.strictSame(decodeRecord(bytes), record)
+  t.notOk(areSameRecords(record, { ...record, folders: { ...record.folders, a: 1 } }))
+  t.equal(decodeRecord(sealed(bytes.fill(255, bytes.length - 12))), undefined, 'an unsafe epoch')
+})
+
 t.test('records are equal exactly when their bytes are', async () => {
   const field = fc.constantFrom('history', 'epoch', 'primary', 'inSync', 'claim')
   await fc.assert(

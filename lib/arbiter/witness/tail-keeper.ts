@@ -9,6 +9,7 @@ import { PairError, reasonOf } from '../../api/errors.js'
 import type { ClockPort } from '../../ports/clock.js'
 import type { MemberId } from '../../util/branded.js'
 import { hasTail } from '../../util/claim-id.js'
+import { witnessEpochOf } from '../../util/folder-epochs.js'
 import { comparePoints, type LogPoint } from '../../util/log-point.js'
 import type { ArbiterRecord } from '../../wire/record.js'
 import { type TailReply, type TailRequest, tailBlockBytes } from '../../wire/tail.js'
@@ -93,7 +94,9 @@ export class TailKeeper {
     next: ArbiterRecord,
     log: LogPoint | undefined,
   ): Promise<boolean> {
-    const continues = hasTail(current) && current?.history === next.history
+    const isSameFolder =
+      !next.folders || (current && witnessEpochOf(current)) === next.folders.witness
+    const continues = hasTail(current) && current?.history === next.history && isSameFolder
     if (log !== undefined) {
       const isOpen = continues && (await this.#withFiles(async () => this.#files.last?.isOpen))
       return isOpen === true && comparePoints(log, this.#end) >= 0

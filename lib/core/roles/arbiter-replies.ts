@@ -140,6 +140,8 @@ function useGrant(
       if (state.role !== 'primary') return undefined
       if (state.mode === 'paired') return chain(goSolo(state, config, record.epoch), reopen)
       if (record.epoch <= state.epoch) return undefined
+      if (purpose.admits)
+        return goSolo({ ...state, admitted: purpose.admits }, config, record.epoch)
       return goSolo(purpose.isWaived ? withWaiver(state) : state, config, record.epoch)
     case 'record-solo':
       return undefined

@@ -15,6 +15,7 @@ import { arbiterRecord, claim, isInSync, isOwnEpoch, partnerOf } from '../claims
 import { needsVote, usesTail } from '../cold-start.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
+import { discountFormerLog } from '../former-folders.js'
 import { mayVote } from '../presence.js'
 import type {
   Ballot,
@@ -40,7 +41,8 @@ interface Voter extends Ballot {
 }
 
 /** Call after every event of a member with two copies. */
-export function runElection(state: State, event: Event, config: CoreConfig): Transition<State> {
+export function runElection(from: State, event: Event, config: CoreConfig): Transition<State> {
+  const state = discountFormerLog(from, config)
   const settled = chain(settleSalvage(state, awaitsTail(state)), (next) => leaveEpoch(next, config))
   const left = chain(settled, (next) =>
     next.role === 'fenced' && !next.isHalted && !next.isForced

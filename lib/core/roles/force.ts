@@ -52,7 +52,8 @@ export function onForceAsked(state: State, event: Event, config: CoreConfig): Tr
   if (config.hasStorage && state.role === 'starting' && !state.stored) return stay(state)
   if (state.role === 'starting' && state.stored?.kind === 'unusable') {
     const next = { ...withSalvage(state, state.stored), stored: recovering, isForced: true }
-    return go(next, { type: 'recover', isSalvaging: true })
+    const { isFormer } = state.stored
+    return go(next, { type: 'recover', isSalvaging: true, ...(isFormer && { isFormer }) })
   }
   if (!config.hasArbiter && isWaiting(state))
     return beginForced(state, forcedRecord(state, event, config), config)

@@ -10,6 +10,7 @@ import { epochOf } from '../../util/branded.js'
 import { claim, isSuperseded, needsSecondDisk, partnerOf, withLostRecord } from '../claims.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
+import { foldersOf } from '../former-folders.js'
 import { revokePermit } from '../permits.js'
 import type {
   ArbiterRecord,
@@ -22,6 +23,7 @@ import type {
   State,
 } from '../state.js'
 import { nextOwnEpoch, recordOf, stay } from '../transition.js'
+import { admitWitnessFolder } from './new-folders.js'
 import { pairedRecord } from './pairing.js'
 import { decideFromPeer } from './starting.js'
 
@@ -48,7 +50,7 @@ type Lost = Omit<Repair, 'nonce'>
 
 function beginRepair(state: PrimaryState, lost: Lost, event: Event): Transition<PrimaryState> {
   const nonce = state.repair?.nonce ?? Number(BigInt.asUintN(32, event.entropy) | 1n)
-  return stay({ ...state, repair: { nonce, ...lost } })
+  return stay({ ...state, repair: { ...state.repair, nonce, ...lost } })
 }
 
 /** A new epoch, because the lost record may have named a follower in this one. */
@@ -58,7 +60,7 @@ function restoreAlone(
   event: Event,
   config: CoreConfig,
 ): Transition<PrimaryState> {
-  const highest = epochOf(Math.max(state.highest, epoch))
+  const highest = epochOf(Math.max(state.highest, epoch, foldersOf(state).witness))
   const record = recordOf(state.history, nextOwnEpoch({ ...state, highest }, config), config)
   return replace(state, { found, record, purpose: { type: 'go-solo' } }, event)
 }
@@ -86,6 +88,8 @@ export function repairRecord(
   if (repair === undefined) return stay(from)
   if (state.mode !== 'paired' || state.mirror === undefined) return stay(state)
   if (partnerOf(state)?.repairNonce !== repair.nonce) return stay(from)
+  const admission = admitWitnessFolder(from)
+  if (admission) return admission
   // A cancelled hand-over leaves a later epoch in the record, and that never decreases.
   const epoch = epochOf(Math.max(state.epoch, repair.epoch))
   const record = { ...pairedRecord(state, state.mirror, config), epoch }
@@ -104,7 +108,8 @@ function repairUnpaired(
   if (repair === undefined)
     return kept === 'nothing' ? beginRepair(state, { found: undefined, epoch }, event) : stay(from)
   const isEcho = peer?.presence.role === 'loading' && peer.presence.repairNonce === repair.nonce
-  return isEcho ? restoreAlone(state, repair, event, config) : stay(from)
+  if (!isEcho) return stay(from)
+  return admitWitnessFolder(from) ?? restoreAlone(state, repair, event, config)
 }
 
 /** No other claim may be based on `found`, so it does not become the known record. */

@@ -40,6 +40,7 @@ import {
   willPeerGiveWay,
 } from '../transition.js'
 import { giveWay, isPairOlder, mayGiveWay } from './give-way.js'
+import { admitFolder } from './new-folders.js'
 import { offeredEpoch } from './offered-epoch.js'
 import {
   dropFollower,
@@ -77,7 +78,7 @@ export function onPrimary(
     case 'load-asked':
       return mayGiveWay(state, event, config)
         ? giveWay(state, event, config)
-        : onLoadAsked(state, event.incarnation, config)
+        : onLoadAsked(state, event, config)
     case 'resume-asked':
       return isCurrentFollower(state, event) && state.mode === 'paired'
         ? go(state, { type: 'resume-stream', to: event.incarnation }, emitPaired(state))
@@ -279,9 +280,10 @@ function onLinkDown(state: PrimaryState, incarnation: Incarnation): Transition<S
 
 function onLoadAsked(
   state: PrimaryState,
-  from: Incarnation,
+  event: Extract<Event, { type: 'load-asked' }>,
   config: CoreConfig,
 ): Transition<State> {
+  const from = event.incarnation
   const isHeldOff = state.dropped?.follower === from && state.dropped.isHeldOff
   // Stream only to a peer whose heartbeats arrive: the detector could not report the loss of any
   // other.
@@ -296,7 +298,11 @@ function onLoadAsked(
     return chain(goSolo(state, config), (solo) => startTransfer(solo, from))
   }
   const dropped = state.mirror === undefined ? stay(state) : dropFollower(state)
-  return chain(dropped, (solo) => startTransfer(solo, from))
+  return chain(dropped, (solo) => {
+    const admission = admitFolder(solo, from, event, config)
+    if (admission === undefined) return startTransfer(solo, from)
+    return go(admission.state, ...admission.effects, { type: 'postpone-transfer' })
+  })
 }
 
 /**

@@ -29,6 +29,7 @@ import {
 } from '../cold-start.js'
 import type { Effect, HistoryStart, Transition } from '../effect.js'
 import type { Event, RoleEvent } from '../event.js'
+import { hasFormerFolder } from '../former-folders.js'
 import { isFromObserver, isPaired } from '../presence.js'
 import type {
   Consent,
@@ -236,11 +237,15 @@ export function startTimer({ startWindow }: CoreConfig): Effect {
 
 function withVote(
   state: StartingState,
-  { vote = noEpoch, formerWitness }: Extract<Event, { type: 'opened' }>,
+  { vote = noEpoch, formerWitness, folders }: Extract<Event, { type: 'opened' }>,
   config: CoreConfig,
 ): StartingState {
-  const highest = epochOf(Math.max(state.highest, vote))
-  const twoCopies = { vote, ...(formerWitness && { formerWitness }) }
+  const highest = epochOf(Math.max(state.highest, vote, ...Object.values(folders ?? {})))
+  const twoCopies = {
+    vote,
+    ...(formerWitness && { formerWitness }),
+    ...(folders && { folders, storedFolders: folders }),
+  }
   return { ...state, highest, ...(config.hasTwoCopies && { twoCopies }) }
 }
 
@@ -384,6 +389,7 @@ function tryResume(
 ): Transition<State> {
   if (usesTail(state) && state.election?.tail !== 'closed') return stay(state)
   if (needsVote(state, config.self) || isBackupHeld(state)) return stay(state)
+  if (state.twoCopies && hasFormerFolder(state, config.self)) return stay(state)
   const record = resumedRecord(state, stored, event, config)
   if (!config.hasArbiter) return beginAsFirst(state, record, config, 'recovered')
   if (state.kept === undefined) return go(state, startTimer(config))

@@ -63,6 +63,31 @@ function startsBackup(isDue: (state, peers) => boolean): Pick<Canary, 'mode' | '
   return { mode: 'copies', wraps: { step } }
 }
 
+/** A starting member forgets some of the folder epochs that its disk has. */
+function forgetsFolders(zeros): Pick<Canary, 'mode' | 'wraps'> {
+  const forget = (event) =>
+    event.type === 'opened' && event.folders
+      ? { ...event, folders: { ...event.folders, ...zeros } }
+      : event
+  return { mode: 'copies', wraps: changing(forget) }
+}
+
+/** A starting member does not see which folders the record names. Its claims still match the record. */
+function overlooksFolders(): Pick<Canary, 'mode' | 'wraps'> {
+  const records = new WeakMap()
+  const step = (own) => (state, event, config) => {
+    const { kept } = event
+    const blind = state.role === 'starting' && kept?.folders && { ...kept.folders, a: 0, b: 0 }
+    const seen = blind ? { ...event, kept: { ...kept, folders: blind } } : event
+    if (blind) records.set(seen.kept, kept)
+    const next = own(state, seen, config)
+    const restore = (effect) =>
+      records.has(effect.expected) ? { ...effect, expected: records.get(effect.expected) } : effect
+    return { ...next, effects: next.effects.map(restore) }
+  }
+  return { mode: 'copies', wraps: { step } }
+}
+
 export const copiesCanaries: Readonly<Record<string, Canary>> = {
   'commit-on-one-disk': {
     breaks: 'S13',
@@ -175,19 +200,22 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     }),
   },
   'empty-member-follows-anyone': {
-    breaks: 'S13',
+    breaks: 'S1',
     firstSeed: 162,
-    ...inState((state) =>
-      state.stored?.kind === 'empty' && state.peer?.presence.role === 'primary'
+    ...inState((state) => {
+      // The claim for a new folder would also stop a replaced primary.
+      if (state.logEpoch === 0) return { ...state, logEpoch: state.epoch }
+      return state.stored?.kind === 'empty' && state.peer?.presence.role === 'primary'
         ? { ...state, stored: { kind: 'recovered', epoch: 0, frames: 0 } }
-        : state,
-    ),
+        : state
+    }),
   },
   'former-witness-elects': {
     breaks: 'S2',
-    firstSeed: 2,
+    firstSeed: 4,
     ...inState((state) => {
-      const { formerWitness, ...twoCopies } = state.twoCopies ?? {}
+      // The folder epochs would also hide the former witness's record.
+      const { formerWitness, folders: _, ...twoCopies } = state.twoCopies ?? {}
       return formerWitness === undefined ? state : { ...state, twoCopies }
     }),
   },
@@ -223,7 +251,8 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     ...inState((state) => {
       const { mode, repair, peer } = state
       if (mode !== 'solo' || !repair || !peer) return state
-      const presence = { ...peer.presence, role: 'loading', repairNonce: repair.nonce }
+      const echo = { role: 'loading', repairNonce: repair.nonce, folders: state.twoCopies.folders }
+      const presence = { ...peer.presence, ...echo }
       return { ...state, peer: { ...peer, presence } }
     }),
   },
@@ -244,6 +273,9 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
       return salvaged ? { ...state, twoCopies } : state
     }),
   },
+  'former-log-votes': { breaks: 'S2', firstSeed: 4, ...forgetsFolders({ a: 0, b: 0 }) },
+  'former-log-claims': { breaks: 'S2', ...overlooksFolders() },
+  'former-record-counts': { breaks: 'S2', firstSeed: 20, ...forgetsFolders({ witness: 0 }) },
   'older-code-stays-primary': {
     breaks: 'S14',
     firstSeed: 7,

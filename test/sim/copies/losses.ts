@@ -97,6 +97,68 @@ export class Losses {
     await this.#replaceWitness()
   }
 
+  /** A party works with an empty folder, and its volume is mounted only when the other holder is down. */
+  async mountLate(): Promise<void> {
+    const [world, dice, all] = [this.#world, this.#dice, this.#parties]
+    if (!(await (dice.oneOf(false, true) ? this.#runSolo() : all.untilSound()))) return
+    const party = dice.oneOf('witness', world.lastPrimary, peerOf(world.lastPrimary))
+    if (dice.oneOf(false, true)) for (const id of ids) this.#stop(id)
+    this.#stop(party)
+    let mount = this.#unmount(party)
+    this.#spoil(party, 'wipe')
+    if (party === 'witness') world.loseRecord()
+    for (let left = dice.oneOf(1, 1, 2); left > 0; left -= 1) {
+      const holder = await this.#workWithNewFolder(party)
+      if (holder === undefined) return
+      for (const each of parties) this.#stop(each)
+      const next = this.#unmount(party)
+      world.note(`${party}: mount the former folder`)
+      mount()
+      mount = next
+      all.hasLoss = true
+      this.#check.onLoss()
+      world.reconnect()
+      const two = parties.filter((each) => each !== holder)
+      for (const each of two) all.repair(each)
+      await world.run(3_500)
+    }
+    await all.untilSound()
+  }
+
+  /** Returns a function that puts the present files back. They are no copies then. */
+  #unmount(party): () => void {
+    const world = this.#world
+    const mount = this.#diskOf(party).snapshot()
+    const putRecordBack = party === 'witness' ? world.arbiter.copy() : () => {}
+    return () => {
+      mount()
+      putRecordBack()
+    }
+  }
+
+  /** Resolves with the other holder of the last calls, as early as possible or after some time. */
+  async #workWithNewFolder(party) {
+    const [world, dice, all] = [this.#world, this.#dice, this.#parties]
+    for (const each of parties) all.repair(each)
+    world.reconnect()
+    const isUsed = () => {
+      world.start(...ids)
+      if (party !== 'witness') return world.pair.primary?.state.mode === mode
+      return world.pair.primary && world.arbiter.record?.claim !== found?.claim
+    }
+    const [found, mode] = [world.arbiter.record, dice.oneOf('pairing', 'paired', undefined)]
+    if (mode === undefined) await all.untilSound()
+    else if (!(await world.until(isUsed, 20_000, 0.1))) return undefined
+    const isSolo = party === 'witness' || (mode !== 'pairing' && dice.oneOf(false, true))
+    // The tail then still continues the former folder's log.
+    if (!isSolo) this.#stop('witness')
+    const other = party === 'witness' ? peerOf(world.lastPrimary) : peerOf(party)
+    if (isSolo) world.cutPower(other)
+    if (!(await all.serves(dice.oneOf(3, 20), 5_000))) return void (await all.untilSound())
+    if (party === 'witness') return peerOf(other)
+    return isSolo ? 'witness' : other
+  }
+
   /** A force of the copy gives up during the salvage, so the copy must not count afterwards. */
   async #cancelForce(id): Promise<void> {
     const world = this.#world

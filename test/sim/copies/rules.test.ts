@@ -151,6 +151,72 @@ t.test('a crash while a force fetches the tail leaves a copied log unusable', as
   t.same(world.findings.violations, [])
 })
 
+/** `b` has begun to join with an empty folder, and returns with its former one. `a` is down. */
+async function withFormerFolder() {
+  const pair = await open()
+  const { world, check, serves, of } = pair
+  world.kill('b')
+  for (let left = 3; left > 0; left -= 1) assert.ok(await serves())
+  const mount = world.disks.b.snapshot()
+  check.onLoss()
+  world.disks.b.wipe()
+  world.start('b')
+  assert.ok(await world.until(() => of('a').state.mirror !== undefined, 5_000, 0.1))
+  for (const id of ids) world.kill(id)
+  mount()
+  world.start('b')
+  assert.ok(await world.until(() => of('b').state.stored?.isFormer))
+  return pair
+}
+
+t.test('a former folder waits, and a force of it keeps the calls of the tail', async (t) => {
+  const { world, serves, end, of } = await withFormerFolder()
+  t.notOk(await serves(4_000))
+  const { frames } = of('b').server.replica
+  world.judge.excuses.isInDoubt = true
+  world.force('b')
+  assert.ok(await world.until(() => world.pair.primary, 5_000, 0.1))
+  t.ok(of('b').server.replica.frames > frames)
+  t.ok(await serves())
+  await end()
+})
+
+t.test('a crash while a force fetches the tail leaves a former folder unusable', async (t) => {
+  const { world, serves, end, of } = await withFormerFolder()
+  await world.run(1_000)
+  const { folders } = world.arbiter.record
+  world.force('b')
+  const hasFetched = () => of('b').server.storage.log.durable.epoch >= folders.b
+  assert.ok(await world.until(hasFetched, 3_000, 0.05))
+  assert.equal(of('b').state.claim, undefined)
+  world.cutPower('b')
+  world.start('b')
+  t.notOk(await serves(4_000))
+  t.equal(of('b').state.stored.kind, 'unusable')
+  await end()
+})
+
+t.test('a volume of the witness that is mounted before a member returns is used', async (t) => {
+  const { world, check, serves, end } = await open()
+  world.kill('b')
+  assert.ok(await serves())
+  world.arbiter.setDown(true)
+  const [mount, putRecordBack] = [world.tail.disk.snapshot(), world.arbiter.copy()]
+  check.onLoss()
+  world.tail.disk.wipe()
+  world.loseRecord()
+  world.arbiter.setDown(false)
+  await world.run(3_000)
+  world.arbiter.setDown(true)
+  world.kill('a')
+  mount()
+  putRecordBack()
+  world.arbiter.setDown(false)
+  world.start('a')
+  t.ok(await serves())
+  await end()
+})
+
 t.test('a copy counts again as soon as it has paired, without a further write', async (t) => {
   const { world, check, serves, end, of } = await open()
   world.isFeeding = false

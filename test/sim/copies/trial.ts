@@ -127,6 +127,7 @@ class Rounds {
       await this.#losses.replaceDisk(this.#episodes)
     if (this.#isClean && [0, 5, 6].includes(world.settings.seed % 8))
       await this.#losses.putCopyBack()
+    if (this.#isClean && [1, 2, 4].includes(world.settings.seed % 8)) await this.#losses.mountLate()
     if (this.#isClean) await world.finish()
   }
 

@@ -1,0 +1,58 @@
+/**
+ * Recognizes a folder that has returned after its party has worked with another one, such as a volume that
+ * was not mounted (docs/PROTOCOL.md#former-folders). `roles/new-folders.ts` stores the evidence.
+ */
+
+import { epochOf, type MemberId, peerOf } from '../util/branded.js'
+import { type FolderEpochs, noFolderEpochs, witnessEpochOf } from '../util/folder-epochs.js'
+import type { Event } from './event.js'
+import type { ArbiterRecord, CoreConfig, StartingState, State, StoredState } from './state.js'
+
+type HeardEvent = Extract<Event, { type: 'heard' }>
+
+export function foldersOf({ twoCopies }: State): FolderEpochs {
+  return twoCopies?.folders ?? noFolderEpochs
+}
+
+export function isFormerRecord(state: State, record: ArbiterRecord): boolean {
+  return witnessEpochOf(record) < foldersOf(state).witness
+}
+
+/** A restored backup has rules of its own. */
+function isFormerLog(stored: StoredState | undefined, folderEpoch: number): boolean {
+  return stored?.kind === 'recovered' && !stored.isRestored && stored.epoch < folderEpoch
+}
+
+/** Normalizes a heartbeat: a peer's former folder proves as little as an empty one. */
+export function discountFormerPeer(heard: HeardEvent, state: State, self: MemberId): HeardEvent {
+  const { ballot: _, ...presence } = heard.presence
+  if (!isFormerLog(presence.stored, foldersOf(state)[peerOf(self)])) return heard
+  return { ...heard, presence: { ...presence, stored: { kind: 'empty' } } }
+}
+
+/** Whether the witness's record shows that this member has since worked with another folder. */
+export function hasFormerFolder({ kept, stored }: StartingState, self: MemberId): boolean {
+  if (typeof kept !== 'object' || stored?.kind !== 'recovered') return false
+  return kept.history === stored.history && isFormerLog(stored, kept.folders?.[self] ?? 0)
+}
+
+/** Like a damaged log, it then neither votes nor claims, and fetches the tail only for a force. */
+export function discountFormerLog(state: State, { self }: CoreConfig): State {
+  if (state.role !== 'starting' || state.stored?.kind !== 'recovered') return state
+  const { twoCopies, stored } = state
+  if (!twoCopies || twoCopies.salvaged || !hasFormerFolder(state, self)) return state
+  const { epoch, frames } = stored
+  const end = { epoch, frames, frameEpoch: epochOf(2 ** 48 - 1), isComplete: false }
+  const salvaged = { kind: 'unusable', ...end, isSalvageable: true, isFormer: true } as const
+  return { ...state, twoCopies: { ...twoCopies, salvaged } }
+}
+
+/** The last epoch of the log with which a member begins to load, or 0 if that log must not count. */
+export function logEpochOf(state: State): number {
+  if (state.role === 'loading') return state.logEpoch ?? state.epoch
+  if (state.role !== 'starting') return state.epoch
+  const { stored, twoCopies } = state
+  // Nobody has noted a folder that was replaced before the member had two copies.
+  const isKnown = foldersOf(state).witness > 0 && !twoCopies?.salvaged
+  return isKnown && stored?.kind === 'recovered' && !stored.isRestored ? stored.epoch : 0
+}

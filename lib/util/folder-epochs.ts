@@ -1,0 +1,34 @@
+/**
+ * With two copies, the epoch in which each party's folder has replaced its former one, or 0
+ * (docs/PROTOCOL.md#former-folders). A log or record from before that may lack committed frames.
+ */
+export interface FolderEpochs {
+  readonly a: number
+  readonly b: number
+  readonly witness: number
+}
+
+export const noFolderEpochs: FolderEpochs = { a: 0, b: 0, witness: 0 }
+
+/** The order in every format. */
+export const folderParties = ['a', 'b', 'witness'] as const
+
+/** `read` gets the index in `folderParties`. */
+export function readFolderEpochs(read: (index: number) => number): FolderEpochs {
+  return { a: read(0), b: read(1), witness: read(2) }
+}
+
+export function areSameFolders(
+  one: FolderEpochs | undefined,
+  other: FolderEpochs | undefined,
+): boolean {
+  return folderParties.every((party) => one?.[party] === other?.[party])
+}
+
+/** The epoch of the witness's folder that has `record`. Members with one copy write none. */
+export function witnessEpochOf(record: {
+  readonly epoch: number
+  readonly folders?: FolderEpochs
+}): number {
+  return record.folders?.witness ?? record.epoch
+}

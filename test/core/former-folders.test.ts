@@ -1,0 +1,175 @@
+/** With two copies, a party's former folder does not count (docs/PROTOCOL.md#former-folders). */
+
+import t from 'tap'
+import { needsVote } from '#lib/core/cold-start.js'
+import { isFormerRecord } from '#lib/core/former-folders.js'
+import { presenceOf } from '#lib/core/presence.js'
+import { coldStartReason } from '#lib/health/readiness.js'
+import { epochOf } from '#lib/util/branded.js'
+import { noFolderEpochs } from '#lib/util/folder-epochs.js'
+import { decodePresence, encodePresence } from '#lib/wire/presence.js'
+import { Core, empty, force, otherHistory, recovered } from './disks.js'
+import {
+  baseEpoch,
+  decide,
+  followingPresence,
+  heard,
+  loading,
+  other,
+  peer,
+  primary,
+  primaryPresence,
+  standby,
+} from './states.js'
+import {
+  a,
+  actions,
+  b,
+  bothRecord,
+  candidate,
+  folders,
+  formerRecord,
+  idle,
+  ownRecord,
+  tailChecked,
+  twoCopies,
+  voter,
+} from './two-copies.js'
+
+const hasTwoCopies = true
+const asking = { type: 'load-asked', incarnation: other } as const
+const postponed = [{ type: 'postpone-transfer' }]
+const started = [{ type: 'start-transfer', to: other }]
+const joiner = (over = {}) =>
+  followingPresence({ role: 'loading', hasTwoCopies, folders, logEpoch: baseEpoch, ...over })
+const leader = (over = {}) =>
+  primaryPresence({ mode: 'solo', inSync: undefined, hasTwoCopies, folders, ...over })
+const solo = (said, over = {}) =>
+  primary({
+    ...{ twoCopies, diskEpoch: baseEpoch, kept: ownRecord, mirror: undefined },
+    ...{ peer: peer(said), ...over },
+  })
+const knowing = (more) => {
+  const known = { ...folders, ...more }
+  return { ...twoCopies, folders: known, storedFolders: known }
+}
+
+t.test('a joiner with its own log gets the transfer in the same epoch', async (t) => {
+  t.strictSame(actions(solo(joiner()), asking), started)
+  t.strictSame(actions(solo(followingPresence({ role: 'loading' })), asking), started, 'one copy')
+  t.strictSame(actions(solo(voter(recovered())), asking), postponed, 'its heartbeat is late')
+  const unaware = joiner({ folders: noFolderEpochs })
+  t.strictSame(actions(solo(unaware), asking), postponed, 'it lacks the folder epochs')
+  const unstored = solo(joiner(), { twoCopies: { vote: 0, folders } })
+  t.strictSame(actions(unstored, asking), postponed, "the primary's disk lacks them")
+})
+
+t.test('a new folder gets it once the witness and both disks have its epoch', async (t) => {
+  for (const logEpoch of [0, 99]) {
+    const said = joiner({ logEpoch })
+    const core = new Core(a, solo(said, { twoCopies: knowing({ b: 100 }) })).apply(asking)
+    const next = { ...folders, b: 103 }
+    t.strictSame(core.grant().folders, next)
+    t.strictSame(core.last('store-folders').folders, next)
+    const echo = heard(joiner({ logEpoch, epoch: epochOf(103), folders: next }))
+    const stored = { type: 'folders-stored', folders: next } as const
+    for (const input of [echo, stored])
+      t.strictSame(actions(decide(core.state, input, a).state, asking), postponed)
+    t.strictSame(actions(core.apply(stored, echo).state, asking), started)
+  }
+  const unread = solo(joiner({ logEpoch: 0 }), { kept: undefined })
+  t.strictSame(actions(unread, asking), [{ type: 'read-arbiter' }, ...postponed])
+})
+
+t.test('a joiner reports only a log that may count', async (t) => {
+  const reported = (over) =>
+    presenceOf(decide(candidate(over), heard(leader()), b).state, b).logEpoch
+  t.equal(reported({}), baseEpoch)
+  t.equal(reported({ stored: empty }), 0)
+  t.equal(reported({ stored: recovered({ isRestored: true }) }), 0)
+  t.equal(reported({ twoCopies: { vote: 0 } }), 0, 'its first join with two copies')
+  t.equal(presenceOf(loading({ twoCopies, peer: peer(leader()) }), b).logEpoch, baseEpoch)
+  const later = heard(leader({ epoch: epochOf(103) }))
+  t.equal(decide(standby({ twoCopies }), later, b).state.logEpoch, baseEpoch)
+  t.equal(decide(loading({ twoCopies, logEpoch: 0 }), later, b).state.logEpoch, 0)
+})
+
+t.test('a follower stores what its primary announces, and announces its disk', async (t) => {
+  const next = { ...folders, witness: 102 }
+  const core = new Core(b, loading({ twoCopies })).apply(heard(leader({ folders: next })))
+  t.match(core.effects, [{ type: 'store-folders', folders: next }, { type: 'read-arbiter' }])
+  t.strictSame(presenceOf(core.state, b).folders, folders)
+  core.apply({ type: 'folders-stored', folders: next })
+  t.strictSame(core.last('announce').presence.folders, next)
+  t.strictSame(actions(core.state, heard(leader({ folders: undefined })), b), [])
+  core.apply(heard(primaryPresence({ mode: 'solo', inSync: undefined })))
+  t.strictSame(core.last('store-folders').folders, noFolderEpochs, 'a primary with one copy')
+  t.strictSame(actions(standby(), { type: 'folders-stored', folders }, b), [])
+})
+
+t.test('a lost record is restored once both disks have the new epoch of the witness', async (t) => {
+  const repair = { nonce: 9, found: undefined, epoch: baseEpoch }
+  const next = { ...folders, witness: 102 }
+  const modes = { loading: {}, standby: { mode: 'paired', mirror: other, kept: bothRecord } }
+  for (const [role, over] of Object.entries(modes)) {
+    const core = new Core(a, solo(joiner({ role }), { repair, ...over })).apply(idle)
+    t.equal(core.last('store-folders'), undefined, 'the folder may return while nobody echoes')
+    core.apply(heard(joiner({ role, repairNonce: 9 })))
+    t.strictSame(core.last('store-folders').folders, next)
+    t.ok(isFormerRecord(core.state, ownRecord))
+    core.apply({ type: 'record-lost', found: undefined, newest: ownRecord })
+    core.apply({ type: 'folders-stored', folders: next })
+    t.equal(core.last('claim'), undefined)
+    core.apply(heard(joiner({ role, repairNonce: 9, folders: next })))
+    t.notOk(isFormerRecord(core.state, core.grant()))
+  }
+})
+
+t.test('only a vote elects a primary beside an empty witness', async (t) => {
+  const beside = (kept) => candidate({ kept, peer: peer(voter(recovered())) })
+  t.ok(needsVote(beside('nothing'), 'a'))
+  t.notOk(needsVote(beside(formerRecord), 'a'))
+})
+
+t.test("a peer's former folder counts as empty, also after a restart", async (t) => {
+  const seen = (stored) =>
+    new Core(a).apply({ type: 'opened', folders: { ...folders, b: 103 } }, heard(voter(stored)))
+      .state.peer.presence
+  t.match(seen(recovered()), { stored: empty, ballot: undefined })
+  t.ok(seen(recovered({ epoch: epochOf(103) })).ballot)
+  t.ok(seen(recovered({ isRestored: true })).stored.isRestored)
+})
+
+const replaced = { ...formerRecord, epoch: epochOf(104), folders: { ...folders, a: 104 } }
+
+t.test('a member that finds its folder replaced neither fetches nor claims', async (t) => {
+  const core = new Core(a, candidate()).apply({ type: 'kept', kept: replaced }, tailChecked())
+  t.match(core.state.stored, { kind: 'unusable', isSalvageable: true })
+  t.equal(core.last('claim') ?? core.last('fetch-tail'), undefined)
+  t.match(coldStartReason(core.state, 'a'), /files from before its storage folder was last/)
+  core.apply(force)
+  t.strictSame(core.last('recover'), { type: 'recover', isSalvaging: true, isFormer: true })
+  const unrelated = { ...replaced, history: otherHistory }
+  t.equal(decide(candidate(), { type: 'kept', kept: unrelated }, a).state.stored.kind, 'recovered')
+})
+
+t.test('nor does it claim after a comparison of the disks', async (t) => {
+  const said = { ...voter(recovered({ frames: 9 })), drawEcho: candidate().draw }
+  const claims = (kept) => {
+    const from = candidate({ kept, peer: peer(said), election: { windows: 2, tail: 'closed' } })
+    return actions(from, heard(said)).some(({ type }) => type === 'claim')
+  }
+  t.ok(claims({ ...replaced, folders }))
+  t.notOk(claims(replaced))
+})
+
+t.test('heartbeats carry the folder epochs only to a peer with two copies', async (t) => {
+  const known = knowing({ a: 2 ** 48 - 1, b: 2 ** 47 })
+  const joining = loading({ twoCopies: known, logEpoch: 2 ** 48 - 2, peer: peer(leader()) })
+  for (const state of [joining, solo(joiner(), { twoCopies: known })]) {
+    const said = presenceOf(state, a)
+    t.strictSame(said.folders, known.folders)
+    t.strictSame(decodePresence(encodePresence(said)), said)
+  }
+  t.equal(presenceOf(solo(followingPresence()), a).folders, undefined)
+})
