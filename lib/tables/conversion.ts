@@ -12,6 +12,7 @@ import { MigrationOrigin } from './migration-origin.js'
 import { type Difference, differencesOf, isEqual, labelOfPlace } from './places.js'
 import { decodeRow, encodeRow, versionOfRow } from './rows.js'
 import { type DeclaredTable, labelOfTable } from './schema.js'
+import { isSameTime } from './schema-trial.js'
 import { applySchema, type Origin, storedOrigin } from './stored-values.js'
 import { TableError } from './table-error.js'
 
@@ -31,6 +32,8 @@ interface Source {
 }
 
 export class RowConversion {
+  /** How many rows `checkRow` has got that the schema did not take as they were. */
+  conversions = 0
   readonly #declared: DeclaredTable
   readonly #label: string
   readonly #database: Pick<Contents, 'limits' | 'guard'>
@@ -66,27 +69,25 @@ export class RowConversion {
       const text = `the row ${describeKey(decodeKey(key))} does not fit ${this.#label}: ${checked.problem}`
       throw new TableError('ERR_HOTPAIR_ROW_INVALID', text)
     }
+    if (!checked.isAsGiven) this.conversions += 1
     if (onKept) for (const difference of checked.kept) onKept(difference)
     return checked.value
   }
 
-  /** Describes the first value of a stored row or key that its schema would refuse or change. */
-  repeatedChangeOf(key: ByteString, value: ByteString): string | undefined {
-    const parts = [
-      ['key', decodeKey(key)],
-      ['row', decodeRow(value)],
-    ] as const
-    for (const [name, stored] of parts) {
-      const schema = this.#declared[name]
-      const checked = schema && checkCopy(schema, stored)
-      if (checked === undefined) continue
-      const found = checked.problem === undefined ? differencesOf(stored, checked.value) : []
-      const changed = found.find(({ output }) => output !== undefined)
-      const detail = checked.problem ?? (changed && labelOfPlace(changed.place))
-      if (detail === undefined) continue
-      return `the ${name} schema of ${this.#label} ${changed ? 'changes' : 'refuses'} its own output (${detail}). A write may then convert a stored value again, and does convert one that you compute from it. Convert values in the handler instead`
-    }
-    return undefined
+  /** Describes the first value of a stored row or key that its schema would refuse or change, except a time stamp. */
+  repeatedChangeOf(name: 'key' | 'row', bytes: ByteString): string | undefined {
+    const schema = this.#declared[name]
+    if (schema === undefined) return undefined
+    const stored = name === 'key' ? decodeKey(bytes) : decodeRow(bytes)
+    const checked = checkCopy(schema, stored)
+    if (checked === undefined) return undefined
+    const found = checked.problem === undefined ? differencesOf(stored, checked.value) : []
+    const changed = found.find(
+      ({ place, output }) => output !== undefined && !isTimeStamp(place.value, output),
+    )
+    const detail = checked.problem ?? (changed && labelOfPlace(changed.place))
+    if (detail === undefined) return undefined
+    return `the ${name} schema of ${this.#label} ${changed ? 'changes' : 'refuses'} its own output (${detail}). A write may then convert a stored value again, and does convert one that you compute from it. Convert values in the handler instead`
   }
 
   /** Refuses a time that can only be a mistake, unless the row has had it. Throws `ERR_HOTPAIR_TABLE_KEY`. */
@@ -154,4 +155,10 @@ export class RowConversion {
       throw new TableError('ERR_HOTPAIR_MIGRATE', text, { cause })
     }
   }
+}
+
+/** Both are the present time. A number may be in seconds. */
+function isTimeStamp(stored: unknown, output: unknown): boolean {
+  const now = Date.now()
+  return isSameTime(stored, output) && (isSameTime(output, now) || isSameTime(output, now / 1_000))
 }

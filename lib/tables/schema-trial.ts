@@ -504,6 +504,6 @@ function timeIn(value: unknown): number | undefined {
   return typeof time === 'number' && time >= 1e9 ? time : undefined
 }
 
-function isSameTime(one: unknown, other: unknown): boolean {
+export function isSameTime(one: unknown, other: unknown): boolean {
   return Math.abs((timeIn(one) ?? Number.NaN) - (timeIn(other) ?? Number.NaN)) < sameTimeMs
 }

@@ -38,6 +38,8 @@ export interface Converted {
   readonly value: unknown
   /** Where the stored value is kept in place of the schema's output. */
   readonly kept: readonly Difference[]
+  /** The schema has changed and removed nothing. */
+  readonly isAsGiven?: true
   readonly problem?: undefined
 }
 
@@ -60,7 +62,7 @@ export function applySchema(
   const first = runOnce(schema, input)
   const { row, checked } = first
   if (checked.problem === undefined && hasAllOf(checked.value, row))
-    return { value: checked.value, kept: nothing }
+    return { value: checked.value, kept: nothing, isAsGiven: true }
   const keep = () => keepStoredValues(schema, first, origin)
   return guard ? guard.runExempt(keep) : keep()
 }

@@ -58,8 +58,8 @@ export class TableRows {
   /** Names the table in a message. */
   readonly label: string
   readonly migration: HandlerRun
-  /** Until a schema has been seen to change its own output. Only in development. */
-  #isWatched: boolean
+  /** Until a schema has been seen to change its own output. */
+  #isWatched = true
   /** The last lookup, since a write usually follows a read of its row. */
   #lastKey = ''
   #lastValue: ByteString | undefined
@@ -76,7 +76,6 @@ export class TableRows {
     this.conversion = new RowConversion(declared, database)
     this.label = labelOfTable(declared)
     this.migration = migrationOf(declared)
-    this.#isWatched = database.isDevelopment && Boolean(declared.row ?? declared.key)
   }
 
   /** Undefined until a primary has declared the table. Throws if this code is too old for its rows. */
@@ -234,6 +233,7 @@ export class TableRows {
     const { conversion, declared } = this
     // Code that is too old must say so before its schema refuses the row, since that call can be repeated.
     if (declared.row) void this.stored
+    const { conversions } = conversion
     const row = declared.row
       ? conversion.checkRow(given, { key, origin: this.originOf(key, change) })
       : given
@@ -241,7 +241,9 @@ export class TableRows {
     const value = conversion.encode(row)
     this.put(key, value)
     if (change) this.onSeen(key, value)
-    if (this.#isWatched) this.#watchSchemas(key, value)
+    // In production, a schema that only checks costs no second run.
+    const isSuspect = conversion.conversions > conversions || this.database.isDevelopment
+    if (isSuspect && this.#isWatched) this.#watchSchemas(key, value)
     return row
   }
 
@@ -258,10 +260,14 @@ export class TableRows {
   }
 
   #watchSchemas(key: ByteString, value: ByteString): void {
-    const change = this.conversion.repeatedChangeOf(key, value)
+    const { conversion, database } = this
+    const find = () =>
+      (database.isDevelopment ? conversion.repeatedChangeOf('key', key) : undefined) ??
+      conversion.repeatedChangeOf('row', value)
+    const change = database.guard ? database.guard.runExempt(find) : find()
     if (change === undefined) return
     this.#isWatched = false
-    this.database.warn(new TableError('ERR_HOTPAIR_ROW_INVALID', change))
+    database.warn(new TableError('ERR_HOTPAIR_ROW_INVALID', change))
   }
 
   /** Stores or deletes a row. Returns whether there was one. */

@@ -536,3 +536,29 @@ t.test('a simulation warns once of a schema that changes or refuses its own outp
   }
   t.match(warnings, { length: 2, 0: /"rows" changes .*"n"/, 1: /"rows" refuses .*"n"/ })
 })
+
+t.test('production warns once, before a write can overwrite a stored value', async (t) => {
+  const withoutAt = (name) => name.replace('@', '')
+  const row = z
+    .object({ name: z.string(), isBot: z.boolean().optional() })
+    .transform(({ name }) => ({ name: withoutAt(name), isBot: name.startsWith('@') }))
+  const { write, warnings } = withRow(row, { name: 'ann' })
+  t.strictSame(warnings, [])
+  for (const key of [2, 3]) write(({ rows }) => rows.set(key, { name: '@bot' }))
+  t.match(warnings, { length: 1, 0: /"rows" changes its own output .*"isBot"/ })
+  t.match(withAnn().warnings, { length: 1, 0: /"rows" changes .*"password"/ })
+})
+
+t.test('production does not warn of a schema that checks, normalizes or sets a time', async (t) => {
+  let reads = 0
+  const now = () => Date.now() + reads++
+  const stamp = (of) => z.unknown().transform(() => of(now()))
+  const times = { date: stamp((ms) => new Date(ms)), ms: stamp(Number), s: stamp((ms) => ms / 1e3) }
+  const row = z.object({ name: z.string().trim(), n: z.number().default(0), ...times })
+  const { update, warnings } = withRow(row, { name: ' ann ', date: 0, ms: 0, s: 0, extra: 1 })
+  update((old) => ({ ...old, n: 1 }))
+  t.strictSame(warnings, [])
+  let runs = 0
+  withRow(z.object({ n: z.number().refine(() => (runs += 1)) }), { n: 1 })
+  t.equal(runs, 1, 'a schema that only checks runs once')
+})
