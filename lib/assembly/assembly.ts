@@ -7,10 +7,10 @@ import { asPairError, type PairError } from '../api/errors.js'
 import type { Orphans } from '../api/events.js'
 import type { CallbackOwner, Following, HandlerRun, NamedCall } from '../api/program.js'
 import { pairingRecord, positionSwap, recordedEpoch } from '../core/claims.js'
-import type { CoreInput } from '../core/event.js'
+import type { CoreInput, VoteFile } from '../core/event.js'
 import { isFormerRecord } from '../core/former-folders.js'
 import { noArbiter } from '../core/roles/new-witness.js'
-import type { CoreConfig, State as CoreState } from '../core/state.js'
+import type { CoreConfig, State as CoreState, StoredState } from '../core/state.js'
 import { step } from '../core/step.js'
 import type { PermitStore } from '../files/permit-store.js'
 import type { RecordStore } from '../files/record-store.js'
@@ -142,6 +142,11 @@ export class Assembly<State> implements LoopPort {
       },
       {
         ...coreInputsFromServer(core.incarnation, this.post),
+        recovered: (stored) => this.#onRecovered(stored),
+        diskChanged: () => {
+          if (this.votes) this.votes.mayBeReplaced = true
+          this.post({ type: 'disk-changed' })
+        },
         fault: owner.fault,
         takeover: owner.takeover,
         orphaned: owner.orphaned,
@@ -248,18 +253,30 @@ export class Assembly<State> implements LoopPort {
     const isAlways = this.server.storage?.status.sync === 'always'
     if (this.permits && !this.runtime.config.hasTwoCopies)
       this.runtime.reconfigure({ permitKind: isAlways ? 'claim' : 'consent' })
-    const [permit, vote] = [this.permits?.inherited, this.votes?.inherited]
-    if (this.votes?.damage) this.#owner.fault(this.votes.damage)
+    const permit = this.permits?.inherited
+    const inherited = { ...(remembered && { remembered }), ...(permit && { permit }) }
+    this.post({ type: 'opened', ...inherited, ...this.#takeVoteFile() })
+    this.#unit?.poll()
+  }
+
+  #takeVoteFile(): VoteFile {
+    const { inherited: vote, folders, damage } = this.votes ?? {}
+    if (damage) this.#owner.fault(damage)
     const formerWitness = this.runtime.config.hasTwoCopies && this.#formerWitness()
-    const inherited = {
-      ...(remembered && { remembered }),
-      ...(permit && { permit }),
+    return {
       ...(vote && { vote }),
       ...(formerWitness && { formerWitness }),
-      ...(this.votes?.folders && { folders: this.votes.folders }),
+      ...(folders && { folders }),
     }
-    this.post({ type: 'opened', ...inherited })
-    this.#unit?.poll()
+  }
+
+  /** A log on a volume that was mounted after the start counts only together with its own vote file. */
+  #onRecovered(stored: StoredState): void {
+    const { votes } = this
+    if (!votes?.mayBeReplaced || stored.kind === 'empty' || !this.runtime.config.hasTwoCopies)
+      return this.post({ type: 'recovered', stored })
+    const report = () => this.post({ type: 'recovered', stored, voteFile: this.#takeVoteFile() })
+    void votes.reload().then(() => this.#clock.defer(report))
   }
 
   #formerWitness(): string | undefined {

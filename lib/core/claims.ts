@@ -9,7 +9,7 @@
 
 import { type Epoch, epochOf, type Millis, millis, nextEpoch, peerOf } from '../util/branded.js'
 import { claimId, diskEpochOf, hasTail, positionId, positionOf } from '../util/claim-id.js'
-import { type FolderEpochs, witnessEpochOf } from '../util/folder-epochs.js'
+import { type FolderEpochs, laterFolders, witnessEpochOf } from '../util/folder-epochs.js'
 import type { Transition } from './effect.js'
 import type { EventContext } from './event.js'
 import { foldersOf } from './former-folders.js'
@@ -55,13 +55,14 @@ export function claim<Of extends State>(
   }
 }
 
-/** A witness without a record gets a new folder epoch. */
+/** A witness without a record gets a new folder epoch, as do a new joiner and a forced member. */
 function claimedFolders(state: State, purpose: ClaimPurpose, record: PairRecord): FolderEpochs {
   const [own, replaced] = [foldersOf(state), arbiterRecord(state)]
-  const { a, b } = replaced?.folders ?? own
   const witness = Math.max(own.witness, witnessEpochOf(replaced ?? { epoch: record.epoch }))
   const admitted = 'admits' in purpose && { [peerOf(record.primary)]: record.epoch }
-  return { a: Math.max(own.a, a), b: Math.max(own.b, b), witness, ...admitted }
+  const isForced = purpose.type === 'begin' && purpose.cause === 'forced'
+  const forced = isForced && { [record.primary]: record.epoch }
+  return { ...laterFolders(own, replaced?.folders), witness, ...admitted, ...forced }
 }
 
 /** Whether this member commits nothing on one disk. Any peer with its disk may then replace it. */

@@ -33,19 +33,23 @@ export interface EventContext {
 /** Why a follower has lost sync with its primary. */
 export type SyncLossReason = 'gap' | 'divergence' | 'overflow' | 'lag' | 'state' | 'protocol'
 
+/** What a member with two copies keeps beside its log. See `TwoCopies`. */
+export interface VoteFile {
+  readonly vote?: Epoch
+  /** Set unless the disk names the configured witness. */
+  readonly formerWitness?: string
+  readonly folders?: FolderEpochs
+}
+
 export type CoreInput =
   /** The member's ports are open. `remembered` comes from its folder, if it has one. */
-  | {
+  | ({
       readonly type: 'opened'
       readonly remembered?: PersistedState
       readonly permit?: Permit
-      readonly vote?: Epoch
-      /** Set unless the disk names the configured witness. See `TwoCopies`. */
-      readonly formerWitness?: string
-      readonly folders?: FolderEpochs
-    }
-  /** The answer to the effect `recover`. */
-  | { readonly type: 'recovered'; readonly stored: StoredState }
+    } & VoteFile)
+  /** The answer to the effect `recover`. It has `voteFile` if that may have changed with the folder. */
+  | { readonly type: 'recovered'; readonly stored: StoredState; readonly voteFile?: VoteFile }
   /** The recovery has found the end of the log, or has stopped or resumed reading the disk. */
   | { readonly type: 'recovering'; readonly isStalled: boolean; readonly end?: AnnouncedEnd }
   /** This follower has found that it differs from the primary, or its state has been replaced since. */

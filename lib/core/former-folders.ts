@@ -47,12 +47,17 @@ export function discountFormerLog(state: State, { self }: CoreConfig): State {
   return { ...state, twoCopies: { ...twoCopies, salvaged } }
 }
 
+/** Whether a joiner needs a new folder epoch, and so the witness. */
+export function isNewFolder(logEpoch: number, folderEpoch: number): boolean {
+  return folderEpoch === 0 || logEpoch < folderEpoch
+}
+
 /** The last epoch of the log with which a member begins to load, or 0 if that log must not count. */
 export function logEpochOf(state: State): number {
   if (state.role === 'loading') return state.logEpoch ?? state.epoch
   if (state.role !== 'starting') return state.epoch
   const { stored, twoCopies } = state
   // Nobody has noted a folder that was replaced before the member had two copies.
-  const isKnown = foldersOf(state).witness > 0 && !twoCopies?.salvaged
+  const isKnown = twoCopies?.folders !== undefined && !twoCopies?.salvaged
   return isKnown && stored?.kind === 'recovered' && !stored.isRestored ? stored.epoch : 0
 }

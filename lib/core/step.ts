@@ -87,7 +87,8 @@ export function step(state: State, received: Event, config: CoreConfig): Transit
     next.twoCopies ? runElection(next, event, config) : stay(next),
   )
   const noted = chain(elected, (next) => settleWitness(next, config))
-  const followed = chain(chain(noted, noteFolders), (next) => followUp(next, event, config))
+  const shared = chain(noted, (next) => noteFolders(next, config))
+  const followed = chain(shared, (next) => followUp(next, event, config))
   const settled = chain(followed, (next) => updatePermit(next, config))
   return announceChanges(state, endSwitchover(state, applyWaiver(state, settled), event), config)
 }

@@ -10,7 +10,12 @@
 import { PairError, reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
 import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
-import { type FolderEpochs, folderParties, readFolderEpochs } from '../util/folder-epochs.js'
+import {
+  type FolderEpochs,
+  folderParties,
+  noFolderEpochs,
+  readFolderEpochs,
+} from '../util/folder-epochs.js'
 import { maxU48 } from '../wire/packet.js'
 import { decodeRecordFile, encodeRecordFile } from '../wire/record-file.js'
 import { AtomicFile, type Files } from './atomic-file.js'
@@ -43,6 +48,8 @@ export class VoteStore {
   witness: string | undefined
   /** The disk may not have them yet. */
   folders: FolderEpochs | undefined
+  /** A volume may have been mounted since the file was read. */
+  mayBeReplaced = false
   /** Why the last write has failed. */
   failure: string | undefined
   readonly #options: VoteStoreOptions
@@ -62,28 +69,39 @@ export class VoteStore {
   static async open(options: VoteStoreOptions): Promise<VoteStore> {
     const store = new VoteStore(options)
     await store.#load()
+    store.mayBeReplaced = store.witness === undefined
     return store
+  }
+
+  /** Adds what the file has now. Never rejects. */
+  reload(): Promise<void> {
+    this.mayBeReplaced = false
+    this.damage = undefined
+    return this.#load()
   }
 
   async #load(): Promise<void> {
     const { pair, clock } = this.#options
     const bytes = await this.#read().catch(() => new Uint8Array(0))
+    if (this.#wanted === undefined) this.witness = undefined
     if (bytes === undefined) return
     const content = decodeRecordFile('vote', pair, bytes)
     if (typeof content !== 'string' && content.length >= voteBytes) {
       const fields = Buffer.from(content)
-      this.inherited = epochOf(fields.readUIntLE(0, voteBytes))
+      this.inherited = epochOf(Math.max(this.#vote, fields.readUIntLE(0, voteBytes)))
       this.#vote = this.inherited
       const zeroAt = fields.indexOf(0, voteBytes)
       const end = zeroAt < 0 ? fields.length : zeroAt
       this.witness = fields.toString('utf8', voteBytes, end) || undefined
-      if (fields.length - end >= foldersBytes)
-        this.folders = readFolderEpochs((index) => fields.readUIntLE(end + 1 + 6 * index, 6))
+      if (fields.length - end < foldersBytes) return
+      this.folders = readFolderEpochs((index) => fields.readUIntLE(end + 1 + 6 * index, 6))
       return
     }
     const text = `${this.#file.path} is damaged or cannot be read; this member writes it again. Check the disk`
     this.damage = new PairError('ERR_HOTPAIR_FOLDER', text)
-    this.inherited = epochOf(Math.floor(clock.wall()))
+    this.inherited = epochOf(Math.max(this.#vote, Math.floor(clock.wall())))
+    // The peer still has them, so the member need not join as a new one.
+    this.folders ??= noFolderEpochs
     this.store(this.inherited, () => {})
   }
 

@@ -8,6 +8,7 @@ import type { Role } from '../api/events.js'
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
 import { isBackupHeld, needsVote } from '../core/cold-start.js'
+import { foldersOf, isNewFolder } from '../core/former-folders.js'
 import { awaitsTail } from '../core/roles/election.js'
 import { mayBeForced } from '../core/roles/force.js'
 import { noArbiter } from '../core/roles/new-witness.js'
@@ -165,6 +166,8 @@ function roleReadiness(state: State, self: MemberId, conditions: Conditions): Re
       }
       return ready(`member ${self} is in sync with member ${peerId} in epoch ${state.epoch}`)
     case 'loading':
+      if (isArbiterUnreachable && awaitsWitness(state, self))
+        return notReady(`member ${self} ${newFolderReason}`)
       return notReady(`member ${self} is receiving the state from member ${peerId}`)
     case 'fenced':
       return notReady(`member ${self} is fenced with possibly outdated state and sees no primary`)
@@ -200,6 +203,8 @@ function primaryReadiness(
   if (peer.condition !== 'alive') return notReady(`${subject} is ${peer.condition}`)
   if (peer.hungIn !== undefined) return notReady(`the event loop of ${subject} hangs`)
   if (peer.presence.role !== 'loading') return notReady(`${subject} is ${peer.presence.role}`)
+  if (isArbiterUnreachable && awaitsWitness(state, peerOf(self)))
+    return notReady(`${subject} ${newFolderReason}`)
   if (mode !== 'pairing') return notReady(`${subject} is receiving the state`)
   return notReady(
     isArbiterUnreachable
@@ -218,6 +223,15 @@ function waitReason({ record, kept, peer, isDamaged }: StartingState, peerId: Me
   return `waits for member ${peerId}, which may hold the state but is not responding`
 }
 
+const newFolderReason =
+  'has a new or former storage folder, and cannot join while the witness is unreachable'
+
+/** Whether `joiner`, this member or its peer, needs a new folder epoch. */
+function awaitsWitness(state: State, joiner: MemberId): boolean {
+  const logEpoch = state.role === 'loading' ? state.logEpoch : state.peer?.presence.logEpoch
+  return logEpoch !== undefined && isNewFolder(logEpoch, foldersOf(state)[joiner])
+}
+
 /** What a starting member with `storage` is doing, or what it waits for. */
 export function coldStartReason(
   state: StartingState,
@@ -229,7 +243,7 @@ export function coldStartReason(
   const theirs = peer?.condition === 'alive' ? peer.presence : undefined
   if (stored?.kind === 'recovering') return `${subject} is recovering its state from disk`
   if (stored?.kind === 'unusable' && stored.isFormer)
-    return `${subject} has files from before its storage folder was last replaced; start ${other}, start ${subject} with its later folder, or force it and give up the calls that it lacks`
+    return `${subject} has files from before its storage folder was last replaced, and waits for ${other} to become primary; start ${subject} with its later folder, or force it and give up the calls that it lacks`
   if (stored?.kind === 'unusable') {
     return `${subject} cannot use its stored state, and waits for ${other} or an operator`
   }
@@ -237,6 +251,8 @@ export function coldStartReason(
   const has = own?.kind === 'recovered' ? `has recovered ${own.frames} frames` : 'has an empty disk'
   if (theirs?.stored?.kind === 'recovering')
     return `${subject} ${has}, and ${other} is still recovering`
+  if (state.outage && theirs && hasFormerPeer(state, self))
+    return `${subject} ${has}, but ${other} has files from before its storage folder was last replaced; start the witness, or start ${other} with its later folder`
   if (isBackupHeld(state) && theirs?.role === 'starting')
     return `${subject} has a backup, but ${heldBackupReason(state, self)}`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
@@ -283,6 +299,11 @@ function heldBackupReason({ peer }: StartingState, self: MemberId): string {
     ? `check the witness's disk and the status of ${other}`
     : `start ${other} with storage.copies: 2`
   return `a log tail at this or a former witness may have later calls, and ${other} has not continued from it; ${remedy}, or force the member with the later state and give up those calls`
+}
+
+function hasFormerPeer(state: StartingState, self: MemberId): boolean {
+  const { role, isBlank, epoch = 0 } = state.peer?.presence ?? {}
+  return role === 'starting' && !isBlank && epoch < foldersOf(state)[peerOf(self)]
 }
 
 function lacksProofOfPrimary({ twoCopies, stored, kept }: StartingState): boolean {

@@ -25,6 +25,11 @@ export function areSameFolders(
   return folderParties.every((party) => one?.[party] === other?.[party])
 }
 
+export function laterFolders(one: FolderEpochs, other: FolderEpochs | undefined): FolderEpochs {
+  const later = (party: keyof FolderEpochs) => Math.max(one[party], other?.[party] ?? 0)
+  return { a: later('a'), b: later('b'), witness: later('witness') }
+}
+
 /** The epoch of the witness's folder that has `record`. Members with one copy write none. */
 export function witnessEpochOf(record: {
   readonly epoch: number

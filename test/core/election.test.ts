@@ -287,7 +287,8 @@ t.test('a salvaged log fetches the tail, and then continues by the same force', 
     const { purpose, record } = core.state.claim
     t.strictSame([purpose.cause, record.history === history], ['forced', false])
     core.apply({ type: 'granted', claim: record.claim })
-    t.strictSame([core.state.role, core.state.twoCopies], ['primary', twoCopies])
+    const noted = { ...twoCopies, folders: record.folders }
+    t.strictSame([core.state.role, core.state.twoCopies], ['primary', noted])
   }
 })
 

@@ -79,6 +79,12 @@ t.test('a new folder gets it once the witness and both disks have its epoch', as
   }
   const unread = solo(joiner({ logEpoch: 0 }), { kept: undefined })
   t.strictSame(actions(unread, asking), [{ type: 'read-arbiter' }, ...postponed])
+  const unnoted = { ...folders, b: 0 }
+  const over = { twoCopies: knowing(unnoted), kept: { ...ownRecord, folders: unnoted } }
+  t.equal(
+    new Core(a, solo(joiner({ folders: unnoted }), over)).apply(asking).grant().folders.b,
+    103,
+  )
 })
 
 t.test('a joiner reports only a log that may count', async (t) => {
@@ -105,6 +111,42 @@ t.test('a follower stores what its primary announces, and announces its disk', a
   core.apply(heard(primaryPresence({ mode: 'solo', inSync: undefined })))
   t.strictSame(core.last('store-folders').folders, noFolderEpochs, 'a primary with one copy')
   t.strictSame(actions(standby(), { type: 'folders-stored', folders }, b), [])
+})
+
+t.test('each member keeps the later of both values, up to the epoch', async (t) => {
+  const known = knowing({ b: 99 })
+  const forgetful = { folders: noFolderEpochs }
+  t.strictSame(actions(loading({ twoCopies: known }), heard(leader(forgetful)), b), [])
+  const stores = (state, said, config) => actions(state, heard(said), config).at(0).folders
+  t.strictSame(stores(solo(joiner()), joiner({ folders: known.folders }), a), known.folders)
+  const ahead = knowing({ a: 999 })
+  t.equal(stores(loading({ twoCopies: ahead }), leader(), b).a, baseEpoch)
+  t.equal(stores(solo(joiner()), joiner({ folders: ahead.folders }), a).a, baseEpoch)
+})
+
+t.test('a primary notes its own folder before any transfer', async (t) => {
+  const core = new Core(a, solo(joiner(), { twoCopies: knowing({ a: 0 }), diskEpoch: 99 }))
+  t.strictSame(actions(core.state, asking), postponed)
+  core.apply({ type: 'stored', epoch: baseEpoch })
+  t.equal(core.last('store-folders').folders.a, baseEpoch)
+})
+
+t.test('a force makes the folder a new one', async (t) => {
+  const waived = new Core(a, candidate({ outage: 'new' })).apply(force)
+  t.equal(waived.last('store-folders').folders.a, waived.state.epoch)
+  const kept = { ...formerRecord, history: otherHistory }
+  const record = new Core(a, candidate({ kept })).apply(force, { type: 'kept', kept }).grant()
+  t.equal(record.folders.a, record.epoch)
+})
+
+t.test('a log on a volume that is mounted later comes with its vote file', async (t) => {
+  const core = new Core(a).start(empty).apply({ type: 'disk-changed' })
+  core.apply({ type: 'recovered', stored: recovered(), voteFile: { vote: 103, folders } })
+  t.match(core.state, { highest: 103, twoCopies: { vote: 103, folders } })
+  const salvaged = { kind: 'unusable' }
+  const from = candidate({ stored: { kind: 'recovering' }, twoCopies: { ...twoCopies, salvaged } })
+  const stored = recovered({ isSalvaged: true })
+  t.equal(decide(from, { type: 'recovered', stored, voteFile: {} }, a).state.stored, salvaged)
 })
 
 t.test('a lost record is restored once both disks have the new epoch of the witness', async (t) => {
@@ -138,6 +180,9 @@ t.test("a peer's former folder counts as empty, also after a restart", async (t)
   t.match(seen(recovered()), { stored: empty, ballot: undefined })
   t.ok(seen(recovered({ epoch: epochOf(103) })).ballot)
   t.ok(seen(recovered({ isRestored: true })).stored.isRestored)
+  const waiting = candidate({ twoCopies: knowing({ b: 103 }), outage: 'new' })
+  const { state } = decide(waiting, heard(voter(recovered())), a)
+  t.match(coldStartReason(state, 'a'), /member b has files from before .* start the witness/)
 })
 
 const replaced = { ...formerRecord, epoch: epochOf(104), folders: { ...folders, a: 104 } }

@@ -150,7 +150,7 @@ t.test('without the witness it does so at once, and allows for a fork', async (t
 t.test('a forced starting member begins a new history on one disk', async (t) => {
   const core = new Core(a, candidate({ outage: 'new' })).apply(force)
   t.strictSame(core.effects[0], waive(true))
-  t.match(core.state, { role: 'primary', epoch: 1_001, twoCopies: waived })
+  t.match(core.state, { role: 'primary', epoch: 1_001, twoCopies: { isWaived: true } })
   t.match(core.last('begin-history'), { over: 'stored', isOverriding: true })
   t.not(core.last('begin-history')?.history, history)
 })
@@ -250,7 +250,10 @@ t.test("a solo primary restores a lost record only after its follower's echo", a
     t.strictSame(actions(state, heard(follower({ role: 'fenced', repairNonce: nonce }))), [])
     const next = { ...folders, witness: 102 }
     const echo = heard(follower({ repairNonce: nonce, folders: next }))
-    const { state: storing } = decide(state, echo, a)
+    const { state: storing } = new Core(a, state).apply(
+      heard(follower({ repairNonce: nonce })),
+      echo,
+    )
     t.strictSame(actions(storing, { type: 'folders-stored', folders: next }), [restoring()])
   }
   t.strictSame(actions(solo(oneCopy), recordLost), [restoring(withoutTail)])

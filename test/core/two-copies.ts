@@ -21,7 +21,7 @@ const mode = { hasArbiter: true, hasTwoCopies: true }
 export const a: CoreConfig = withStorage('a', mode)
 export const b: CoreConfig = withStorage('b', mode)
 /** No folder has been replaced since the pair began. */
-export const folders = { a: 0, b: 0, witness: baseEpoch }
+export const folders = { a: 1, b: 1, witness: baseEpoch }
 export const twoCopies: TwoCopies = { vote: noEpoch, folders, storedFolders: folders }
 
 export const tailClaim: bigint = claimId(1n, baseEpoch, true)

@@ -507,11 +507,16 @@ function unmount(folder) {
   }
 }
 
+function untilRecorded({ folder }) {
+  const isRecord = (name) => name.endsWith('.record')
+  return eventually(() => readdirSync(join(folder, 'witness')).some(isRecord), 'the record')
+}
+
 const startParty = (pair, name) => (name === 'witness' ? pair.startWitness() : pair.start(name))
 
 for (const [late, behind, reason] of [
   ['witness', 'standby', /the witness has no record of that state/],
-  ['standby', 'primary', /the witness has no record|waits for member/],
+  ['standby', 'primary', /has files from before its storage folder was last replaced/],
   ['standby', 'witness', /files from before its storage folder was last replaced/],
 ]) {
   t.test(`a ${late}'s former folder and the ${behind} wait for the other holder`, async (t) => {
@@ -522,9 +527,7 @@ for (const [late, behind, reason] of [
     await pair.kill(party)
     const mount = unmount(party === 'witness' ? join(pair.folder, party) : pair.diskOf(party))
     await startParty(pair, party)
-    const hasRecord = () =>
-      readdirSync(join(pair.folder, 'witness')).some((name) => name.endsWith('.record'))
-    await eventually(hasRecord, 'the record')
+    await untilRecorded(pair)
     await pair.untilReady(roles.standby)
     await pair.kill(lagging)
     t.equal(await client.call('add'), 2)
@@ -540,6 +543,29 @@ for (const [late, behind, reason] of [
     await pair.untilPaired()
   })
 }
+
+t.test('a volume that is mounted under a waiting member brings its vote file', async (t) => {
+  const { pair, client, primary, standby } = await open(t, { timing: shortTiming })
+  const witnessFolder = join(pair.folder, 'witness')
+  await pair.kill('witness')
+  const mountWitness = unmount(witnessFolder)
+  await pair.startWitness()
+  await untilRecorded(pair)
+  await pair.kill(standby)
+  t.equal(await client.call('add'), 1)
+  await pair.kill([primary, 'witness'])
+  mountWitness()
+  await pair.startWitness()
+  const mount = unmount(join(pair.diskOf(standby), 'storage'))
+  pair.start(standby)
+  await pair.untilStatus(standby, ({ readiness }) => /pair has run before/.test(readiness.because))
+  mount()
+  await pair.untilStatus(standby, ({ readiness }) =>
+    /witness has no record/.test(readiness.because),
+  )
+  pair.start(primary)
+  t.equal(await client.call('add'), 2)
+})
 
 t.test('one force continues a copy with the calls of the tail, in a new history', async (t) => {
   const { pair, client, primary, standby } = await open(t, { timing: shortTiming })

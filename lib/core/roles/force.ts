@@ -16,6 +16,7 @@ import { claim, isSuperseded, mayClaim, needsSecondDisk } from '../claims.js'
 import { compareStored, isBackupHeld, isPeerWithoutLog, mayOverrulePeer } from '../cold-start.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
+import { foldersOf } from '../former-folders.js'
 import type {
   CoreConfig,
   FencedState,
@@ -26,6 +27,7 @@ import type {
   State,
 } from '../state.js'
 import {
+  chain,
   go,
   newHistory,
   nextOwnEpoch,
@@ -36,6 +38,7 @@ import {
 } from '../transition.js'
 import { awaitsTail, isCandidate, stopWaiting } from './election.js'
 import { beginFromState } from './fenced.js'
+import { storeFolders } from './new-folders.js'
 import { awaitsConsent, continueUnclaimed } from './outage.js'
 import { withoutForce, withSalvage } from './salvage.js'
 import { beginAsFirst, recovering } from './starting.js'
@@ -167,9 +170,14 @@ export function beginForced(
   record: PairRecord,
   config: CoreConfig,
 ): Transition<State> {
-  return state.role === 'fenced'
-    ? beginFromState(state, record, config, 'forced')
-    : beginAsFirst(state, record, config, 'forced')
+  const begun =
+    state.role === 'fenced'
+      ? beginFromState(state, record, config, 'forced')
+      : beginAsFirst(state, record, config, 'forced')
+  // The operator may have preferred a backup or a former folder to the member's last one.
+  return chain(begun, (next) =>
+    storeFolders(next, { ...foldersOf(next), [config.self]: record.epoch }),
+  )
 }
 
 export function isWaiting(state: State): state is Waiting {

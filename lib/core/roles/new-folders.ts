@@ -1,45 +1,57 @@
 /**
  * Before a party with two copies may work with a new folder, both other parties store the epoch that its
- * former folder lacks (docs/PROTOCOL.md#former-folders). The primary decides, and its follower adopts that.
+ * former folder lacks (docs/PROTOCOL.md#former-folders). The primary decides, and each member adopts later values from the other.
  */
 
 import { type Incarnation, peerOf } from '../../util/branded.js'
 import {
   areSameFolders,
   type FolderEpochs,
+  laterFolders,
   noFolderEpochs,
   witnessEpochOf,
 } from '../../util/folder-epochs.js'
 import { arbiterRecord, claim, mayClaim, readIfUnknown } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
-import { foldersOf } from '../former-folders.js'
+import { foldersOf, isNewFolder } from '../former-folders.js'
 import type { CoreConfig, LoadingState, PrimaryState, StandbyState, State } from '../state.js'
 import { go, nextOwnEpoch, recordOf, stay } from '../transition.js'
 
 /** Call after every event. */
-export function noteFolders(state: State): Transition<State> {
-  if (state.role === 'primary') return storeFolders(state, recordedFolders(state))
+export function noteFolders(state: State, config: CoreConfig): Transition<State> {
+  if (state.twoCopies === undefined) return stay(state)
+  if (state.role === 'primary') return storeFolders(state, foldersOfPrimary(state, config))
   if (state.role !== 'loading' && state.role !== 'standby') return stay(state)
-  return storeFolders(state, announcedFolders(state))
+  return storeFolders(state, foldersOfFollower(state))
 }
 
-function recordedFolders(state: PrimaryState): FolderEpochs {
+/** Its own folder may have replaced another while it had one copy, so it begins with its present epoch. */
+function foldersOfPrimary(state: PrimaryState, { self }: CoreConfig): FolderEpochs {
+  const { peer, history, epoch, diskEpoch } = state
   const [own, record] = [foldersOf(state), arbiterRecord(state)]
-  if (record?.history !== state.history || record.epoch > state.epoch) return own
-  const { a, b } = record.folders ?? noFolderEpochs
-  const witness = Math.max(own.witness, witnessEpochOf(record))
-  return { a: Math.max(own.a, a), b: Math.max(own.b, b), witness }
+  const isCurrent = record?.history === history && record.epoch <= epoch
+  const recorded = isCurrent
+    ? { ...noFolderEpochs, ...record.folders, witness: witnessEpochOf(record) }
+    : undefined
+  const announced = peer?.presence.role === 'primary' ? undefined : peer?.presence.folders
+  const known = upTo(epoch, laterFolders(laterFolders(own, recorded), announced))
+  return own[self] > 0 ? known : { ...known, [self]: diskEpoch === epoch ? epoch : 0 }
 }
 
-function announcedFolders(state: LoadingState | StandbyState): FolderEpochs {
+function foldersOfFollower(state: LoadingState | StandbyState): FolderEpochs {
   const { peer, primary } = state
   if (peer?.incarnation !== primary || peer.presence.role !== 'primary') return foldersOf(state)
-  if (!peer.presence.hasTwoCopies) return noFolderEpochs
-  return peer.presence.folders ?? foldersOf(state)
+  const { hasTwoCopies, epoch, folders } = peer.presence
+  return hasTwoCopies ? upTo(epoch, laterFolders(foldersOf(state), folders)) : noFolderEpochs
 }
 
-function storeFolders<Of extends State>(state: Of, folders: FolderEpochs): Transition<Of> {
+/** A force with a slow clock can begin an epoch below those that the peer remembers. */
+function upTo(epoch: number, { a, b, witness }: FolderEpochs): FolderEpochs {
+  return { a: Math.min(a, epoch), b: Math.min(b, epoch), witness }
+}
+
+export function storeFolders<Of extends State>(state: Of, folders: FolderEpochs): Transition<Of> {
   const known = foldersOf(state)
   if (state.twoCopies === undefined || areSameFolders(known, folders)) return stay(state)
   // The record that a follower has read may be a former one now, or no longer.
@@ -73,9 +85,9 @@ export function admitFolder(
 ): Transition<State> | undefined {
   if (!doBothKeepTwoCopies(state)) return undefined
   const logEpoch = state.peer?.presence.logEpoch
-  if (logEpoch === undefined) return stay(state)
-  const isCurrent = logEpoch > 0 && logEpoch >= foldersOf(state)[peerOf(config.self)]
-  if (isCurrent || state.admitted === joiner)
+  const folders = foldersOf(state)
+  if (logEpoch === undefined || folders[config.self] === 0) return stay(state)
+  if (!isNewFolder(logEpoch, folders[peerOf(config.self)]) || state.admitted === joiner)
     return areFoldersStored(state) ? undefined : stay(state)
   if (!mayClaim(state, config)) return readIfUnknown(state)
   const record = recordOf(state.history, nextOwnEpoch(state, config), config)

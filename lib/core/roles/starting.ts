@@ -28,7 +28,7 @@ import {
   wasLastPrimary,
 } from '../cold-start.js'
 import type { Effect, HistoryStart, Transition } from '../effect.js'
-import type { Event, RoleEvent } from '../event.js'
+import type { Event, RoleEvent, VoteFile } from '../event.js'
 import { hasFormerFolder } from '../former-folders.js'
 import { isFromObserver, isPaired } from '../presence.js'
 import type {
@@ -173,11 +173,12 @@ export function onRecovering(
 
 /** The start window begins anew, because it may have passed during the recovery. */
 export function onRecovered(
-  state: State,
+  from: State,
   event: Extract<Event, { type: 'recovered' }>,
   config: CoreConfig,
 ): Transition<State> {
-  if (state.role !== 'starting' || state.stored?.kind !== 'recovering') return stay(state)
+  if (from.role !== 'starting' || from.stored?.kind !== 'recovering') return stay(from)
+  const state = event.voteFile ? withVote(from, event.voteFile, config) : from
   const hasGivenWay = state.hasGivenWay && event.stored.kind === 'recovered'
   const found = hasGivenWay ? { ...event.stored, hasGivenWay } : event.stored
   const highest = epochOf(Math.max(state.highest, 'epoch' in found ? found.epoch : 0))
@@ -237,12 +238,14 @@ export function startTimer({ startWindow }: CoreConfig): Effect {
 
 function withVote(
   state: StartingState,
-  { vote = noEpoch, formerWitness, folders }: Extract<Event, { type: 'opened' }>,
+  { vote = noEpoch, formerWitness, folders }: VoteFile,
   config: CoreConfig,
 ): StartingState {
   const highest = epochOf(Math.max(state.highest, vote, ...Object.values(folders ?? {})))
+  const { salvaged } = state.twoCopies ?? {}
   const twoCopies = {
     vote,
+    ...(salvaged && { salvaged }),
     ...(formerWitness && { formerWitness }),
     ...(folders && { folders, storedFolders: folders }),
   }

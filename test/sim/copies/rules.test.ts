@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import t from 'tap'
 import { SoloLog } from '#lib/server/replica/solo-log.js'
 import { tablesOf } from '#lib/tables/table.js'
-import { millis } from '#lib/util/branded.js'
+import { millis, peerOf } from '#lib/util/branded.js'
 import { ArchiveCheck } from '../archive/check.js'
 import { started, stored, storedPair } from '../scripted.js'
 import { ids } from '../world.js'
@@ -194,6 +194,83 @@ t.test('a crash while a force fetches the tail leaves a former folder unusable',
   t.notOk(await serves(4_000))
   t.equal(of('b').state.stored.kind, 'unusable')
   await end()
+})
+
+/** `id` answers with the tail, and returns with its former folder while the witness is down. */
+async function expectWait(t, { world, check, serves, end }, id, mount) {
+  assert.ok((await world.pairUp()) && (await serves()))
+  world.kill(peerOf(id))
+  assert.ok(await serves())
+  world.kill(id)
+  world.arbiter.setDown(true)
+  check.onLoss()
+  mount()
+  world.start(...ids)
+  await world.run(4_000)
+  t.notOk(world.pair.primary)
+  await end()
+}
+
+t.test('a folder that was replaced while the option was off does not count', async (t) => {
+  const pair = await open()
+  const { world } = pair
+  const roll = async (copies) => {
+    for (const id of ['b', 'a']) {
+      await world.close(id)
+      world.copies[id] = copies
+      assert.ok(await world.pairUp())
+    }
+  }
+  await roll(1)
+  world.switchover(2_000)
+  await world.run(1_500)
+  assert.equal(world.pair.primary.id, 'a')
+  world.kill('b')
+  const mount = world.disks.b.snapshot()
+  world.disks.b.wipe()
+  assert.ok(await world.pairUp())
+  await roll(2)
+  await expectWait(t, pair, 'b', mount)
+})
+
+t.test('a folder that a forced backup has replaced does not count', async (t) => {
+  const pair = await open()
+  const { world, check } = pair
+  world.workload.isIdle = true
+  await world.run(2_000)
+  const restore = takeBackup(world, 'a')
+  for (const id of ids) world.kill(id)
+  const mount = world.disks.a.snapshot()
+  check.onLoss()
+  world.judge.excuses.isInDoubt = true
+  for (const id of ids) world.disks[id].wipe()
+  await restore()
+  world.start(...ids)
+  await world.run(3_000)
+  world.force('a')
+  world.workload.isIdle = false
+  await expectWait(t, pair, 'a', mount)
+})
+
+t.test('both members continue without the witness if one vote file is damaged', async (t) => {
+  for (const damaged of ids) {
+    const { world, serves, end, of } = await open()
+    const { folders } = of('a').state.twoCopies
+    world.arbiter.setDown(true)
+    for (const id of ids) world.kill(id)
+    const { permits } = world.disks[damaged]
+    permits.flip(
+      [...permits.files.keys()].find((path) => path.endsWith('.vote')),
+      200,
+    )
+    for (let left = 2; left > 0; left -= 1) {
+      for (const id of ids) if (of(id)) world.kill(id)
+      world.start(...ids)
+      t.ok(await serves())
+    }
+    t.equal(of(damaged).state.twoCopies.storedFolders.witness, folders.witness)
+    await end()
+  }
 })
 
 t.test('a volume of the witness that is mounted before a member returns is used', async (t) => {
@@ -536,7 +613,7 @@ t.test('an idle primary does not give way to a backup with calls that were dropp
   world.start('a')
   await world.run(3_000)
   workFrames.restore()
-  t.has(of('b').state, { role: 'primary', epoch })
+  t.has(of('b').state, { role: 'primary', epoch: epoch + 2 }, 'only the epoch of a new folder')
   t.match(of('b').server.causes['transfer-failing'], /a's backup is ahead.*kept; to keep b's/)
   world.kill('a')
   world.disks.a.wipe()
