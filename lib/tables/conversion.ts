@@ -83,7 +83,7 @@ export class RowConversion {
     if (checked === undefined) return undefined
     const found = checked.problem === undefined ? differencesOf(stored, checked.value) : []
     const changed = found.find(
-      ({ place, output }) => output !== undefined && !isTimeStamp(place.value, output),
+      ({ place, output }) => output !== undefined && !isSameTime(place.value, output),
     )
     const detail = checked.problem ?? (changed && labelOfPlace(changed.place))
     if (detail === undefined) return undefined
@@ -155,10 +155,4 @@ export class RowConversion {
       throw new TableError('ERR_HOTPAIR_MIGRATE', text, { cause })
     }
   }
-}
-
-/** Both are the present time. A number may be in seconds. */
-function isTimeStamp(stored: unknown, output: unknown): boolean {
-  const now = Date.now()
-  return isSameTime(stored, output) && (isSameTime(output, now) || isSameTime(output, now / 1_000))
 }

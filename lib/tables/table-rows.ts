@@ -241,7 +241,7 @@ export class TableRows {
     const value = conversion.encode(row)
     this.put(key, value)
     if (change) this.onSeen(key, value)
-    // In production, a schema that only checks costs no second run.
+    // In production, a row that the schema takes as it is costs no second run.
     const isSuspect = conversion.conversions > conversions || this.database.isDevelopment
     if (isSuspect && this.#isWatched) this.#watchSchemas(key, value)
     return row

@@ -553,7 +553,11 @@ t.test('production does not warn of a schema that checks, normalizes or sets a t
   let reads = 0
   const now = () => Date.now() + reads++
   const stamp = (of) => z.unknown().transform(() => of(now()))
-  const times = { date: stamp((ms) => new Date(ms)), ms: stamp(Number), s: stamp((ms) => ms / 1e3) }
+  const times = {
+    date: stamp((ms) => new Date(ms)),
+    ms: stamp((ms) => ms + 3_600_000),
+    s: stamp((ms) => ms / 1e3),
+  }
   const row = z.object({ name: z.string().trim(), n: z.number().default(0), ...times })
   const { update, warnings } = withRow(row, { name: ' ann ', date: 0, ms: 0, s: 0, extra: 1 })
   update((old) => ({ ...old, n: 1 }))
