@@ -273,8 +273,9 @@ export class Assembly<State> implements LoopPort {
   /** A log on a volume that was mounted after the start counts only together with its own vote file. */
   #onRecovered(stored: StoredState): void {
     const { votes } = this
-    if (!votes?.mayBeReplaced || stored.kind === 'empty' || !this.runtime.config.hasTwoCopies)
-      return this.post({ type: 'recovered', stored })
+    const isDue = votes?.mayBeReplaced && this.runtime.config.hasTwoCopies
+    if (votes) votes.mayBeReplaced = false
+    if (!isDue || stored.kind === 'empty') return this.post({ type: 'recovered', stored })
     const report = () => this.post({ type: 'recovered', stored, voteFile: this.#takeVoteFile() })
     void votes.reload().then(() => this.#clock.defer(report))
   }

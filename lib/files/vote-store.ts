@@ -48,7 +48,7 @@ export class VoteStore {
   witness: string | undefined
   /** The disk may not have them yet. */
   folders: FolderEpochs | undefined
-  /** A volume may have been mounted since the file was read. */
+  /** A volume may have been mounted since the file was read. The end of a recovery resets this. */
   mayBeReplaced = false
   /** Why the last write has failed. */
   failure: string | undefined
@@ -75,7 +75,6 @@ export class VoteStore {
 
   /** Adds what the file has now. Never rejects. */
   reload(): Promise<void> {
-    this.mayBeReplaced = false
     this.damage = undefined
     return this.#load()
   }

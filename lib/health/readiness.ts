@@ -243,7 +243,7 @@ export function coldStartReason(
   const theirs = peer?.condition === 'alive' ? peer.presence : undefined
   if (stored?.kind === 'recovering') return `${subject} is recovering its state from disk`
   if (stored?.kind === 'unusable' && stored.isFormer)
-    return `${subject} has files from before its storage folder was last replaced, and waits for ${other} to become primary; start ${subject} with its later folder, or force it and give up the calls that it lacks`
+    return `${subject} has files from before its storage folder was last replaced, and waits for ${other} and the witness to continue; if they cannot, start ${subject} with its later folder, or force it and give up the calls that it lacks`
   if (stored?.kind === 'unusable') {
     return `${subject} cannot use its stored state, and waits for ${other} or an operator`
   }
@@ -251,8 +251,8 @@ export function coldStartReason(
   const has = own?.kind === 'recovered' ? `has recovered ${own.frames} frames` : 'has an empty disk'
   if (theirs?.stored?.kind === 'recovering')
     return `${subject} ${has}, and ${other} is still recovering`
-  if (state.outage && theirs && hasFormerPeer(state, self))
-    return `${subject} ${has}, but ${other} has files from before its storage folder was last replaced; start the witness, or start ${other} with its later folder`
+  if ((state.outage || typeof state.kept === 'string') && theirs && hasFormerPeer(state, self))
+    return `${subject} ${has}, but ${other} has files from before its storage folder was last replaced; start the witness or ${other} with the folder that it last had`
   if (isBackupHeld(state) && theirs?.role === 'starting')
     return `${subject} has a backup, but ${heldBackupReason(state, self)}`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)

@@ -167,6 +167,15 @@ t.test('a lost record is restored once both disks have the new epoch of the witn
   }
 })
 
+t.test('the echo of a former folder restores no record', async (t) => {
+  const repair = { nonce: 9, found: undefined, epoch: baseEpoch }
+  const said = joiner({ logEpoch: 99, repairNonce: 9 })
+  const begins = (over) =>
+    actions(solo(said, { twoCopies: knowing({ b: 100 }), repair, ...over }), idle).length > 0
+  t.notOk(begins({}))
+  t.ok(begins({ admitted: other }))
+})
+
 t.test('only a vote elects a primary beside an empty witness', async (t) => {
   const beside = (kept) => candidate({ kept, peer: peer(voter(recovered())) })
   t.ok(needsVote(beside('nothing'), 'a'))

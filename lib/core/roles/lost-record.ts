@@ -23,7 +23,7 @@ import type {
   State,
 } from '../state.js'
 import { nextOwnEpoch, recordOf, stay } from '../transition.js'
-import { admitWitnessFolder } from './new-folders.js'
+import { admitWitnessFolder, mayPeerVouch } from './new-folders.js'
 import { pairedRecord } from './pairing.js'
 import { decideFromPeer } from './starting.js'
 
@@ -108,7 +108,7 @@ function repairUnpaired(
   if (repair === undefined)
     return kept === 'nothing' ? beginRepair(state, { found: undefined, epoch }, event) : stay(from)
   const isEcho = peer?.presence.role === 'loading' && peer.presence.repairNonce === repair.nonce
-  if (!isEcho) return stay(from)
+  if (!isEcho || !mayPeerVouch(state, config)) return stay(from)
   return admitWitnessFolder(from) ?? restoreAlone(state, repair, event, config)
 }
 

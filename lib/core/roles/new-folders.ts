@@ -94,6 +94,13 @@ export function admitFolder(
   return claim(state, { type: 'go-solo', admits: joiner }, record, event)
 }
 
+/** A joiner with a former folder may have replaced this primary from its later one. */
+export function mayPeerVouch(state: PrimaryState, { self }: CoreConfig): boolean {
+  const { peer, admitted } = state
+  const { logEpoch = Number.POSITIVE_INFINITY } = { ...peer?.presence }
+  return logEpoch >= foldersOf(state)[peerOf(self)] || admitted === peer?.incarnation
+}
+
 /** Undefined if the primary may restore the record. Otherwise the step that leads to that. */
 export function admitWitnessFolder(state: PrimaryState): Transition<PrimaryState> | undefined {
   const { repair, highest } = state
