@@ -57,7 +57,8 @@ function startsBackup(isDue: (state, peers) => boolean): Pick<Canary, 'mode' | '
     const peers = (event.presence ?? peer?.presence)?.stored
     if (claim || !(event.stored ?? stored)?.isRestored || !peers || !isDue(state, peers))
       return own(state, event, config)
-    const next = own({ ...state, twoCopies: undefined, peer: hide(peer) }, hide(event), config)
+    const plain = { ...hide(event), voteFile: undefined }
+    const next = own({ ...state, twoCopies: undefined, peer: hide(peer) }, plain, config)
     return { ...next, state: { ...next.state, twoCopies } }
   }
   return { mode: 'copies', wraps: { step } }
@@ -234,6 +235,8 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     firstSeed: 68,
     ...inState((state) => {
       const { role, stored, kept, peer } = state
+      // Its folder epoch would also keep it from confirming the primary.
+      if (state.logEpoch === 0) return { ...state, logEpoch: state.epoch }
       const isNew = role === 'starting' && (stored?.kind === 'empty' || stored?.isRestored)
       if (!isNew || typeof kept !== 'string' || peer?.presence.role !== 'primary') return state
       return { ...state, stored: { kind: 'recovered', epoch: 0, frames: 0 } }
