@@ -58,6 +58,8 @@ export class VoteStore {
   /** Set while the disk lacks something. A change replaces the object. */
   #wanted: Listeners | undefined
   #isWriting = false
+  /** The disk still has the damaged file. */
+  #isUnreadable = false
 
   private constructor(options: VoteStoreOptions) {
     const { files, folder, pair, member } = options
@@ -101,6 +103,7 @@ export class VoteStore {
     this.inherited = epochOf(Math.max(this.#vote, Math.floor(clock.wall())))
     // The peer still has them, so the member need not join as a new one.
     this.folders ??= noFolderEpochs
+    this.#isUnreadable = true
     this.store(this.inherited, () => {})
   }
 
@@ -133,6 +136,10 @@ export class VoteStore {
     this.#file.abandon()
   }
 
+  #reportFolders(): void {
+    if (this.folders) this.#wanted?.onFolders?.(this.folders)
+  }
+
   #write(): void {
     const { pair, clock } = this.#options
     const wanted = this.#wanted
@@ -146,6 +153,7 @@ export class VoteStore {
     const onSaved = () => {
       if (this.#wanted === wanted) this.#wanted = undefined
       this.failure = undefined
+      this.#isUnreadable = false
       wanted.onVote?.(vote)
       if (folders) wanted.onFolders?.(folders)
       next()
@@ -154,6 +162,8 @@ export class VoteStore {
       if (this.#wanted === undefined) return
       this.failure = `cannot write ${this.#file.path}: ${reasonOf(error)}`
       clock.setTimer(retryMs, next, 'periodic')
+      // No later process can read outdated ones from it, so a join need not wait for the repair.
+      if (this.#isUnreadable) clock.defer(() => this.#reportFolders())
     }
     this.#isWriting = true
     this.#file
