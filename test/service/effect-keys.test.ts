@@ -254,4 +254,6 @@ t.test('release 0.3.0 agrees on every key through upgrades and rollbacks', { ski
     [...new Set(faults)].filter((code) => !code.includes('WAITING')),
     ['ERR_HOTPAIR_EFFECT'],
   )
+  // The folder is removed before the teardown, and a running member would write into it meanwhile.
+  await both((server) => server.close())
 })
