@@ -162,7 +162,7 @@ export class VoteStore {
       if (this.#wanted === undefined) return
       this.failure = `cannot write ${this.#file.path}: ${reasonOf(error)}`
       clock.setTimer(retryMs, next, 'periodic')
-      // No later process can read outdated ones from it, so a join need not wait for the repair.
+      // A join does not wait for the repair. A restart may then lack these values, as after a lost file.
       if (this.#isUnreadable) clock.defer(() => this.#reportFolders())
     }
     this.#isWriting = true
