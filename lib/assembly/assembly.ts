@@ -260,13 +260,14 @@ export class Assembly<State> implements LoopPort {
   }
 
   #takeVoteFile(): VoteFile {
-    const { inherited: vote, folders, damage } = this.votes ?? {}
+    const { inherited: vote, folders, history, damage } = this.votes ?? {}
     if (damage) this.#owner.fault(damage)
     const formerWitness = this.runtime.config.hasTwoCopies && this.#formerWitness()
     return {
       ...(vote && { vote }),
       ...(formerWitness && { formerWitness }),
       ...(folders && { folders }),
+      ...(history && { sharedHistory: history }),
     }
   }
 
@@ -427,6 +428,7 @@ export class Assembly<State> implements LoopPort {
       votes: {
         store: (...args) => this.votes?.store(...args),
         storeFolders: (...args) => this.votes?.storeFolders(...args),
+        storeHistory: (history) => this.votes?.storeHistory(history),
         storeWitness: (isCurrent) =>
           this.votes?.storeWitness(isCurrent ? this.negotiation.arbiter : noArbiter),
       },

@@ -21,6 +21,7 @@ import {
 } from '../util/branded.js'
 import { diskEpochOf, hasTail, positionOf } from '../util/claim-id.js'
 import { arbiterRecord, isAbandoned, isFirstRecord } from './claims.js'
+import { mayPeerBeFormer } from './former-folders.js'
 import { isFromObserver, mayVote } from './presence.js'
 import type {
   ArbiterRecord,
@@ -189,19 +190,25 @@ export function needsVote(state: StartingState, self: MemberId): boolean {
   if (stored?.kind !== 'recovered' || stored.isSolo || stored.isRestored) return false
   const other = storedOfPeer(state)
   const hasMoved = twoCopies?.formerWitness !== undefined
-  if (isOwnLog(other)) {
+  if (isOwnLog(other) && !mayPeerBeFormer(state, other, self)) {
     const areVoters = peer?.presence.hasTwoCopies === true && mayVote(stored) && mayVote(other)
     // Only a primary can have both members note an empty witness's folder.
     const isNewFolder = twoCopies !== undefined && kept === 'nothing'
     return (hasMoved || isNewFolder) && areVoters && !other.isSolo
   }
   const record = arbiterRecord(state)
-  const isRecorded = record?.history === stored.history || (record && isGrantForLog(record, self))
+  const isRecorded =
+    record?.history === stored.history || (record && isGrantForLog(record, stored, self))
   return hasMoved || (kept !== undefined && !isRecorded && mayKeepTwoCopies(state))
 }
 
-/** Whether this member has claimed the record from a stored state, and so has replaced the tail. */
-function isGrantForLog({ inSync, claim }: ArbiterRecord, self: MemberId): boolean {
+/**
+ * Whether this member has claimed the record from `log`, and so has replaced the tail. A force may have
+ * come from another of its folders.
+ */
+export function isGrantForLog(record: ArbiterRecord, log: RecoveredState, self: MemberId): boolean {
+  const { inSync, claim, epoch, folders } = record
+  if (epoch <= log.epoch || (folders?.[self] ?? 0) > log.epoch) return false
   return Boolean(diskEpochOf(claim)) && inSync.every(({ member }) => member === self)
 }
 
@@ -210,7 +217,7 @@ export function mayKeepTwoCopies({ twoCopies, peer }: State): boolean {
 }
 
 /** Whether a disk has what its member has logged, rather than something that has replaced that. */
-function isOwnLog(stored: StoredState): stored is RecoveredState {
+export function isOwnLog(stored: StoredState): stored is RecoveredState {
   return stored.kind === 'recovered' && !stored.isRestored && !stored.hasGivenWay
 }
 
@@ -484,6 +491,6 @@ function hasPeerGivenWay(state: StartingState): boolean {
 }
 
 /** A report counts only while its sender is alive. It may have become primary since. */
-function storedOfPeer({ peer }: StartingState): StoredState {
+export function storedOfPeer({ peer }: StartingState): StoredState {
   return (peer?.condition === 'alive' ? peer.presence.stored : undefined) ?? empty
 }

@@ -85,6 +85,8 @@ export type InstantEffect =
   | { readonly type: 'store-witness'; readonly isCurrent: boolean }
   /** Write them to the disk, and report `folders-stored`. */
   | { readonly type: 'store-folders'; readonly folders: FolderEpochs }
+  /** Write `TwoCopies.sharedHistory` to the disk. Later folder epochs imply it. */
+  | { readonly type: 'store-history'; readonly history: HistoryId | undefined }
   /** Ask the witness once for the state of its tail, and report `tail-checked`. */
   | { readonly type: 'check-tail' }
   /** Bring the log closer to the witness's tail, if possible, and report `recovered`. */

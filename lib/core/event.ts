@@ -39,6 +39,7 @@ export interface VoteFile {
   /** Set unless the disk names the configured witness. */
   readonly formerWitness?: string
   readonly folders?: FolderEpochs
+  readonly sharedHistory?: HistoryId
 }
 
 export type CoreInput =

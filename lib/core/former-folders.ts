@@ -6,7 +6,14 @@
 import { epochOf, type MemberId, peerOf } from '../util/branded.js'
 import { type FolderEpochs, noFolderEpochs, witnessEpochOf } from '../util/folder-epochs.js'
 import type { Event } from './event.js'
-import type { ArbiterRecord, CoreConfig, StartingState, State, StoredState } from './state.js'
+import type {
+  ArbiterRecord,
+  CoreConfig,
+  RecoveredState,
+  StartingState,
+  State,
+  StoredState,
+} from './state.js'
 
 type HeardEvent = Extract<Event, { type: 'heard' }>
 
@@ -28,6 +35,22 @@ export function discountFormerPeer(heard: HeardEvent, state: State, self: Member
   const { ballot: _, ...presence } = heard.presence
   if (!isFormerLog(presence.stored, foldersOf(state)[peerOf(self)])) return heard
   return { ...heard, presence: { ...presence, stored: { kind: 'empty' } } }
+}
+
+/**
+ * For a member that may have lost its vote file, and with it the peer's folder epoch. The record has that
+ * too. Otherwise only the last epoch of its own log is known to be no earlier.
+ */
+export function mayPeerBeFormer(
+  state: StartingState,
+  log: RecoveredState,
+  self: MemberId,
+): boolean {
+  const [{ twoCopies, stored, kept }, peer] = [state, peerOf(self)]
+  if (twoCopies?.formerWitness === undefined || foldersOf(state)[peer] > 0) return false
+  if (stored?.kind !== 'recovered') return false
+  const isRecorded = typeof kept === 'object' && kept.history === stored.history
+  return isFormerLog(log, isRecorded ? (kept.folders?.[peer] ?? 0) : stored.epoch)
 }
 
 /** Whether the witness's record shows that this member has since worked with another folder. */
@@ -56,7 +79,10 @@ export function isNewFolder(logEpoch: number, folderEpoch: number): boolean {
 export function logEpochOf(state: State): number {
   if (state.role === 'loading') return state.logEpoch ?? state.epoch
   if (state.role !== 'starting') return state.epoch
-  const { stored, twoCopies } = state
+  const { stored, twoCopies, peer } = state
+  // The epochs of another history say nothing about the folder.
+  const { isHistoryShared, history } = { ...peer?.presence }
+  if (isHistoryShared && stored?.kind === 'recovered' && stored.history !== history) return 0
   // Nobody has noted a folder that was replaced before the member had two copies.
   const isKnown = twoCopies?.folders !== undefined && !twoCopies?.salvaged
   return isKnown && stored?.kind === 'recovered' && !stored.isRestored ? stored.epoch : 0

@@ -136,7 +136,8 @@ function quorumPresence(state: State, config: CoreConfig): Partial<Presence> {
 }
 
 /** The claim permit keeps a peer with one copy from continuing on a mere step-down. */
-function twoCopiesPresence(state: State, { vote, storedFolders }: TwoCopies): Partial<Presence> {
+function twoCopiesPresence(state: State, twoCopies: TwoCopies): Partial<Presence> {
+  const { vote, storedFolders, sharedHistory } = twoCopies
   if (state.role === 'starting') {
     const ballot = mayVote(state.stored) && { ballot: { highest: state.highest, vote } }
     return { hasTwoCopies: true, ...ballot }
@@ -149,6 +150,7 @@ function twoCopiesPresence(state: State, { vote, storedFolders }: TwoCopies): Pa
     ...(repairNonce && { repairNonce }),
     ...(isShared && { folders: storedFolders ?? noFolderEpochs }),
     ...(isShared && state.role === 'loading' && { logEpoch: logEpochOf(state) }),
+    ...(state.role === 'primary' && state.history === sharedHistory && { isHistoryShared: true }),
   }
 }
 

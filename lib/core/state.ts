@@ -70,6 +70,8 @@ export interface Presence {
   readonly folders?: FolderEpochs
   /** Set with `folders` by a loading member. See `LoadingState`. */
   readonly logEpoch?: number
+  /** Set by a primary with two copies whose peer's log of another history would be from a former folder. */
+  readonly isHistoryShared?: true
 }
 
 /** What an election without the witness needs of each member (docs/PROTOCOL.md#two-copies). */
@@ -110,6 +112,11 @@ export interface TwoCopies {
   readonly folders?: FolderEpochs
   /** What its disk has of that. */
   readonly storedFolders?: FolderEpochs
+  /**
+   * The history of its log, or an earlier one of this folder if a force has replaced that and the peer
+   * may still have it.
+   */
+  readonly sharedHistory?: HistoryId
 }
 
 /** How far a starting member with two copies has come. */

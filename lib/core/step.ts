@@ -12,6 +12,7 @@ import { claimedEpoch, isForLostPeer } from './claims.js'
 import type { Effect, Transition } from './effect.js'
 import type { ArbiterEvent, Event, RoleEvent, TimerName } from './event.js'
 import { discountFormerPeer } from './former-folders.js'
+import { noteHistory } from './history-order.js'
 import { mayExcludeLastCopy } from './last-copy.js'
 import { revokePermit, updatePermit } from './permits.js'
 import { extendStepDownToClaim, presenceOf } from './presence.js'
@@ -87,7 +88,7 @@ export function step(state: State, received: Event, config: CoreConfig): Transit
     next.twoCopies ? runElection(next, event, config) : stay(next),
   )
   const noted = chain(elected, (next) => settleWitness(next, config))
-  const shared = chain(noted, (next) => noteFolders(next, config))
+  const shared = chain(chain(noted, noteHistory), (next) => noteFolders(next, config))
   const followed = chain(shared, (next) => followUp(next, event, config))
   const settled = chain(followed, (next) => updatePermit(next, config))
   return announceChanges(state, endSwitchover(state, applyWaiver(state, settled), event), config)
@@ -309,6 +310,7 @@ function isSamePresence(one: Presence, other: Presence): boolean {
     one.ballot?.highest === other.ballot?.highest &&
     one.ballot?.vote === other.ballot?.vote &&
     one.logEpoch === other.logEpoch &&
+    one.isHistoryShared === other.isHistoryShared &&
     areSameFolders(one.folders, other.folders)
   )
 }

@@ -1,21 +1,23 @@
 /**
- * Keeps a member's last vote, its witness and the folder epochs in its storage folder
+ * Keeps a member's last vote, its witness, the folder epochs and the shared history in its storage folder
  * (docs/PROTOCOL.md#two-copies). Inside the envelope of `wire/record-file.ts`:
  *
- *     u48 vote │ the witness's identity in UTF-8, or nothing │ u8 zero and 3 × u48 folder epochs, or nothing
+ *     u48 vote │ the witness's identity in UTF-8 │ u8 zero │ 3 × u48 folder epochs │ 16 bytes history
  *
- * Little-endian. Failed writes are retried until one succeeds.
+ * Little-endian. The identity, the epochs and the history may each be absent.
+ * Failed writes are retried until one succeeds.
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
-import { type Epoch, epochOf, type MemberId, millis } from '../util/branded.js'
+import { type Epoch, epochOf, type HistoryId, type MemberId, millis } from '../util/branded.js'
 import {
   type FolderEpochs,
   folderParties,
-  noFolderEpochs,
+  lostFolderEpochs,
   readFolderEpochs,
 } from '../util/folder-epochs.js'
+import { historyFromBytes, historyToBytes } from '../wire/fields.js'
 import { maxU48 } from '../wire/packet.js'
 import { decodeRecordFile, encodeRecordFile } from '../wire/record-file.js'
 import { AtomicFile, type Files } from './atomic-file.js'
@@ -36,7 +38,8 @@ interface Listeners {
 }
 
 const voteBytes = 6
-const foldersBytes = 1 + 6 * folderParties.length
+const foldersBytes = 6 * folderParties.length
+const historyBytes = 16
 const retryMs = millis(1_000)
 
 export class VoteStore {
@@ -48,6 +51,8 @@ export class VoteStore {
   witness: string | undefined
   /** The disk may not have them yet. */
   folders: FolderEpochs | undefined
+  /** The disk may not have it yet. */
+  history: HistoryId | undefined
   /** A volume may have been mounted since the file was read. The end of a recovery resets this. */
   mayBeReplaced = false
   /** Why the last write has failed. */
@@ -58,8 +63,6 @@ export class VoteStore {
   /** Set while the disk lacks something. A change replaces the object. */
   #wanted: Listeners | undefined
   #isWriting = false
-  /** The disk still has the damaged file. */
-  #isUnreadable = false
 
   private constructor(options: VoteStoreOptions) {
     const { files, folder, pair, member } = options
@@ -94,16 +97,18 @@ export class VoteStore {
       const zeroAt = fields.indexOf(0, voteBytes)
       const end = zeroAt < 0 ? fields.length : zeroAt
       this.witness = fields.toString('utf8', voteBytes, end) || undefined
-      if (fields.length - end < foldersBytes) return
-      this.folders = readFolderEpochs((index) => fields.readUIntLE(end + 1 + 6 * index, 6))
+      const rest = fields.subarray(end + 1)
+      const hasFolders = rest.length >= foldersBytes
+      if (hasFolders) this.folders = readFolderEpochs((index) => rest.readUIntLE(6 * index, 6))
+      const history = rest.subarray(hasFolders ? foldersBytes : 0)
+      this.history = history.length === historyBytes ? historyFromBytes(history) : undefined
       return
     }
     const text = `${this.#file.path} is damaged or cannot be read; this member writes it again. Check the disk`
     this.damage = new PairError('ERR_HOTPAIR_FOLDER', text)
     this.inherited = epochOf(Math.max(this.#vote, Math.floor(clock.wall())))
     // The peer still has them, so the member need not join as a new one.
-    this.folders ??= noFolderEpochs
-    this.#isUnreadable = true
+    this.folders ??= lostFolderEpochs
     this.store(this.inherited, () => {})
   }
 
@@ -131,13 +136,15 @@ export class VoteStore {
     this.#write()
   }
 
+  storeHistory(history: HistoryId | undefined): void {
+    this.history = history
+    this.#wanted = { ...this.#wanted }
+    this.#write()
+  }
+
   close(): void {
     this.#wanted = undefined
     this.#file.abandon()
-  }
-
-  #reportFolders(): void {
-    if (this.folders) this.#wanted?.onFolders?.(this.folders)
   }
 
   #write(): void {
@@ -145,7 +152,7 @@ export class VoteStore {
     const wanted = this.#wanted
     if (wanted === undefined || this.#isWriting) return
     const [vote, folders] = [this.#vote, this.folders]
-    const content = encodeContent(vote, this.witness, folders)
+    const content = encodeContent(vote, this)
     const next = () => {
       this.#isWriting = false
       this.#write()
@@ -153,7 +160,6 @@ export class VoteStore {
     const onSaved = () => {
       if (this.#wanted === wanted) this.#wanted = undefined
       this.failure = undefined
-      this.#isUnreadable = false
       wanted.onVote?.(vote)
       if (folders) wanted.onFolders?.(folders)
       next()
@@ -162,8 +168,6 @@ export class VoteStore {
       if (this.#wanted === undefined) return
       this.failure = `cannot write ${this.#file.path}: ${reasonOf(error)}`
       clock.setTimer(retryMs, next, 'periodic')
-      // A join does not wait for the repair. A restart may then lack these values, as after a lost file.
-      if (this.#isUnreadable) clock.defer(() => this.#reportFolders())
     }
     this.#isWriting = true
     this.#file
@@ -172,14 +176,11 @@ export class VoteStore {
   }
 }
 
-function encodeContent(
-  vote: Epoch,
-  witness: string | undefined,
-  folders: FolderEpochs | undefined,
-): Buffer {
-  const [head, end] = [Buffer.alloc(voteBytes), Buffer.alloc(folders ? foldersBytes : 0)]
+function encodeContent(vote: Epoch, { witness, folders, history }: VoteStore): Buffer {
+  const [head, epochs] = [Buffer.alloc(voteBytes), Buffer.alloc(folders ? foldersBytes : 0)]
   head.writeUIntLE(vote, 0, voteBytes)
   for (const [index, party] of folderParties.entries())
-    if (folders) end.writeUIntLE(Math.min(folders[party], maxU48), 1 + 6 * index, 6)
-  return Buffer.concat([head, Buffer.from(witness ?? ''), end])
+    if (folders) epochs.writeUIntLE(Math.min(folders[party], maxU48), 6 * index, 6)
+  const end = history ? [historyToBytes(history)] : []
+  return Buffer.concat([head, Buffer.from(`${witness ?? ''}\0`), epochs, ...end])
 }

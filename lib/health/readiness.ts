@@ -9,6 +9,7 @@ import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
 import { isBackupHeld, needsVote } from '../core/cold-start.js'
 import { foldersOf, isNewFolder } from '../core/former-folders.js'
+import { hasPeerOtherHistory, isHistoryInDoubt } from '../core/history-order.js'
 import { awaitsTail } from '../core/roles/election.js'
 import { mayBeForced } from '../core/roles/force.js'
 import { noArbiter } from '../core/roles/new-witness.js'
@@ -255,6 +256,8 @@ export function coldStartReason(
     return `${subject} ${has}, but ${other} has files from before its storage folder was last replaced; start the witness or ${other} with the folder that it last had`
   if (isBackupHeld(state) && theirs?.role === 'starting')
     return `${subject} has a backup, but ${heldBackupReason(state, self)}`
+  const rivalry = otherHistoryReason(state, self)
+  if (rivalry) return `${subject} ${has}, but ${rivalry}`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
   const mayVote = theirs?.ballot && !('hasGivenWay' in (theirs.stored ?? {}))
   if (needsVote(state, self) && !isPeerActive && !mayVote)
@@ -299,6 +302,22 @@ function heldBackupReason({ peer }: StartingState, self: MemberId): string {
     ? `check the witness's disk and the status of ${other}`
     : `start ${other} with storage.copies: 2`
   return `a log tail at this or a former witness may have later calls, and ${other} has not continued from it; ${remedy}, or force the member with the later state and give up those calls`
+}
+
+/** The cause and the remedy when nothing shows which of two histories is the later one. */
+function otherHistoryReason(state: StartingState, self: MemberId): string | undefined {
+  const [{ stored, peer, twoCopies }, other] = [state, `member ${peerOf(self)}`]
+  if (!twoCopies || stored?.kind !== 'recovered' || stored.isRestored) return undefined
+  const { role, history, epoch = 0 } = peer?.condition === 'alive' ? peer.presence : {}
+  const leave = `restart member ${self} with the folder that it last had, or an empty one`
+  if (role === 'primary' && history !== stored.history && epoch < stored.epoch)
+    return `${other} serves another history; to join that, ${leave}`
+  if (hasPeerOtherHistory(state))
+    return `${other} has another history, and either may be from before a forced start; if they do not continue, start the witness, and stop the member whose folder is outdated`
+  const isAlone = role === undefined || role === 'starting' || role === 'stopped'
+  return isAlone && stored.isSolo && isHistoryInDoubt(state, self)
+    ? `the witness has another history, which may be later; start ${other}, ${leave}, or force it and give up that history`
+    : undefined
 }
 
 function hasFormerPeer(state: StartingState, self: MemberId): boolean {

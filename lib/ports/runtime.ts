@@ -3,7 +3,7 @@
 import type { PairEvent } from '../api/events.js'
 import type { CoreInput } from '../core/event.js'
 import type { ArbiterRecord, PairRecord, Permit, Presence, State } from '../core/state.js'
-import type { Epoch, Millis } from '../util/branded.js'
+import type { Epoch, HistoryId, Millis } from '../util/branded.js'
 import type { FolderEpochs } from '../util/folder-epochs.js'
 import type { LogPoint } from '../util/log-point.js'
 import type { ClockPort } from './clock.js'
@@ -53,6 +53,8 @@ export interface VotePort {
   storeWitness(isCurrent: boolean): void
   /** Calls `onStored` once the disk has them, or with what has replaced them meanwhile. */
   storeFolders(folders: FolderEpochs, onStored: (folders: FolderEpochs) => void): void
+  /** See the effect `store-history`. */
+  storeHistory(history: HistoryId | undefined): void
 }
 
 /** A `PairEvent` without its timestamp. */

@@ -10,6 +10,9 @@ export interface FolderEpochs {
 
 export const noFolderEpochs: FolderEpochs = { a: 0, b: 0, witness: 0 }
 
+/** Stands in for a damaged vote file. It is below all real epochs too, but heartbeats can tell it apart. */
+export const lostFolderEpochs: FolderEpochs = { a: 0, b: 0, witness: 1 }
+
 /** The order in every format. */
 export const folderParties = ['a', 'b', 'witness'] as const
 

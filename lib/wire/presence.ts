@@ -35,6 +35,8 @@
  *
  *     88 u48 highest epoch   96 u48 vote
  *
+ * As primary, it sets flag 16 at 41 once its peer's folder has joined its history.
+ *
  * If its peer has two copies too, a primary or follower sets flag 8 at 41, and has in place of the split brain:
  *
  *     96 3 × u48 folder epochs   114 u48 last epoch of the log that a loading member has brought
@@ -73,6 +75,7 @@ const startingPermitFlag = 32
 const givenWayFlag = 64
 const twoCopiesFlag = 128
 const foldersFlag = 8
+const sharedHistoryFlag = 16
 const ballotVersion = 2
 const storedKinds = [undefined, 'recovering', 'empty', 'recovered', 'unusable'] as const
 
@@ -115,7 +118,8 @@ function writeQuorum(bytes: Buffer, presence: Presence): void {
   const { hasTwoCopies, ballot, folders, logEpoch = 0 } = presence
   if (role === 'starting' && hasTwoCopies) bytes.writeUInt8(bytes.readUInt8(55) | twoCopiesFlag, 55)
   if (role !== 'starting') {
-    const flags = bitsOf([hasClaimPermit, honoursPermit, hasTwoCopies, folders !== undefined])
+    const notes = [hasTwoCopies, folders !== undefined, presence.isHistoryShared]
+    const flags = bitsOf([hasClaimPermit, honoursPermit, ...notes])
     if (flags === 0 && repairNonce === 0) return
     bytes.set([quorumVersion, flags], 40)
     bytes.writeUInt32LE(repairNonce, 44)
@@ -153,6 +157,7 @@ function quorumAt(bytes: Buffer, role: Role): Partial<Presence> {
     ...(flags & 1 && { hasClaimPermit: true }),
     ...(flags & 2 && { honoursPermit: true }),
     ...(flags & 4 && { hasTwoCopies: true }),
+    ...(flags & sharedHistoryFlag && { isHistoryShared: true }),
     ...(repairNonce && { repairNonce }),
     ...(flags & foldersFlag && {
       folders: readFolderEpochs((index) => bytes.readUIntLE(96 + 6 * index, 6)),

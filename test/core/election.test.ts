@@ -500,13 +500,18 @@ t.test('a proposal wins only when both votes are on their disks', async (t) => {
 })
 
 t.test('a proposal is replaced if it can no longer win', async (t) => {
-  const stored = { ...proposing, twoCopies: { vote: epochOfA } }
+  const stored = { ...proposing, twoCopies: { ...twoCopies, vote: epochOfA } }
   const overtaken = { ...stored, peer: peer(voter(shorter, epochOfA, 1_004)) }
   t.strictSame(actions(overtaken, idle), [storeVote(1_005)])
   const restarted = { ...stored, election: { windows: 2 } }
   t.strictSame(actions(restarted, idle), [storeVote(1_003)], 'that of a former process')
   const election = { windows: 2, vote: epochOfB }
-  const voted = { ...stored, highest: epochOfB, twoCopies: { vote: epochOfB }, election }
+  const voted = {
+    ...stored,
+    highest: epochOfB,
+    twoCopies: { ...twoCopies, vote: epochOfB },
+    election,
+  }
   const same = peer(voter(recovered(), epochOfB))
   t.strictSame(actions({ ...voted, peer: same }, idle), [storeVote(1_003)], 'a vote for the peer')
 })

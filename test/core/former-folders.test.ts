@@ -6,7 +6,7 @@ import { isFormerRecord } from '#lib/core/former-folders.js'
 import { presenceOf } from '#lib/core/presence.js'
 import { coldStartReason } from '#lib/health/readiness.js'
 import { epochOf } from '#lib/util/branded.js'
-import { noFolderEpochs } from '#lib/util/folder-epochs.js'
+import { lostFolderEpochs, noFolderEpochs } from '#lib/util/folder-epochs.js'
 import { decodePresence, encodePresence } from '#lib/wire/presence.js'
 import { Core, empty, force, otherHistory, recovered } from './disks.js'
 import {
@@ -226,4 +226,27 @@ t.test('heartbeats carry the folder epochs only to a peer with two copies', asyn
     t.strictSame(decodePresence(encodePresence(said)), said)
   }
   t.equal(presenceOf(solo(followingPresence()), a).folders, undefined)
+})
+
+t.test('only a new folder waits for the repair of a damaged vote file', async (t) => {
+  const damaged = (logEpoch) => joiner({ folders: lostFolderEpochs, logEpoch })
+  t.strictSame(actions(solo(damaged(baseEpoch)), asking), started)
+  t.strictSame(actions(solo(damaged(0), { admitted: other }), asking), postponed)
+  const beside = solo(damaged(baseEpoch), { twoCopies: knowing({ witness: 102 }) })
+  t.strictSame(actions(beside, asking), postponed, 'the witness has a later folder than its log')
+})
+
+t.test('without its vote file, a member counts no peer that may be a former one', async (t) => {
+  const lost = { ...knowing(lostFolderEpochs), formerWitness: 'none' }
+  const proposes = (epoch, over) => {
+    const said = voter(recovered({ epoch: epochOf(epoch), frames: 9 }))
+    const from = candidate({ twoCopies: lost, peer: peer(said), ...over })
+    return actions(from, idle).some(({ type }) => type === 'store-vote')
+  }
+  const unread = { kept: undefined, outage: 'new' }
+  t.ok(proposes(baseEpoch, unread))
+  t.notOk(proposes(99, unread))
+  t.ok(proposes(99, {}), 'the record has the folder epoch')
+  t.notOk(proposes(99, { kept: { ...formerRecord, folders: { ...folders, b: 100 } } }))
+  t.ok(proposes(99, { kept: { ...formerRecord, folders: undefined } }))
 })

@@ -15,14 +15,19 @@ import type {
 import { epochOf, millis } from '#lib/util/branded.js'
 import { claimId } from '#lib/util/claim-id.js'
 import { recovered, reporting, soloRecord, withStorage } from './disks.js'
-import { baseEpoch, decide, entropy, noEpoch, recordOf, starting } from './states.js'
+import { baseEpoch, decide, entropy, history, noEpoch, recordOf, starting } from './states.js'
 
 const mode = { hasArbiter: true, hasTwoCopies: true }
 export const a: CoreConfig = withStorage('a', mode)
 export const b: CoreConfig = withStorage('b', mode)
 /** No folder has been replaced since the pair began. */
 export const folders = { a: 1, b: 1, witness: baseEpoch }
-export const twoCopies: TwoCopies = { vote: noEpoch, folders, storedFolders: folders }
+export const twoCopies: TwoCopies = {
+  vote: noEpoch,
+  folders,
+  storedFolders: folders,
+  sharedHistory: history,
+}
 
 export const tailClaim: bigint = claimId(1n, baseEpoch, true)
 /** Names both running members. */

@@ -5,7 +5,7 @@
  * member fetches the tail and claims. With its peer, the later log gets the other's vote. Both happen in
  * the role `starting`, to which every member returns that can neither serve nor follow.
  *
- * All waiting here only avoids needless changes of the primary. The witness and the votes give safety.
+ * Within a history, all waiting here only avoids needless changes of the primary. The witness and the votes give safety.
  */
 
 import { type Epoch, epochOf } from '../../util/branded.js'
@@ -15,7 +15,8 @@ import { arbiterRecord, claim, isInSync, isOwnEpoch, partnerOf } from '../claims
 import { needsVote, usesTail } from '../cold-start.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
-import { discountFormerLog } from '../former-folders.js'
+import { discountFormerLog, mayPeerBeFormer } from '../former-folders.js'
+import { hasPeerOtherHistory, isPeerUnrelated } from '../history-order.js'
 import { mayVote } from '../presence.js'
 import type {
   Ballot,
@@ -110,7 +111,7 @@ function campaign(state: Candidate, event: Event, config: CoreConfig): Transitio
   const voter = voterOf(state, config)
   const isDue = election.windows >= patienceOf(state, config)
   if (voter && mayVoteFor(state, voter, config)) return vote(state, voter.vote, { windows: 0 })
-  if (voter && isPreferred(stored, voter.log, config)) {
+  if (voter && isPreferred(stored, voter.log, config) && !isPeerUnrelated(state)) {
     const proposal = openProposal(state, voter, config)
     if (proposal && voter.vote === proposal && state.twoCopies?.vote === proposal)
       return beginElected(state, recordOf(stored.history, proposal, config), undefined, config)
@@ -149,10 +150,12 @@ function openProposal(
   return isOpen && isOwnEpoch(highest, config) ? highest : undefined
 }
 
-function voterOf({ peer, stored }: StartingState, config: CoreConfig): Voter | undefined {
+function voterOf(state: StartingState, config: CoreConfig): Voter | undefined {
+  const { peer, stored } = state
   if (peer?.condition !== 'alive' || peer.presence.settings !== config.settings) return undefined
   const { ballot, stored: log } = peer.presence
   if (!ballot || !mayVote(log) || !mayVote(stored)) return undefined
+  if (mayPeerBeFormer(state, log, config.self)) return undefined
   // Calls that the earlier log has answered from one disk are in no other. An operator decides.
   const earlier = isPreferred(stored, log, config) ? log : stored
   return earlier.isSolo && comparePoints(stored, log) !== 0 ? undefined : { ...ballot, log }
@@ -172,7 +175,8 @@ function vote(state: Candidate, epoch: Epoch, election: Election): Transition<St
 }
 
 /** How many windows the peer gets to become primary first. */
-function patienceOf({ peer, stored }: Candidate, config: CoreConfig): number {
+function patienceOf(state: Candidate, config: CoreConfig): number {
+  const { peer, stored } = state
   if (peer === undefined) return windowsToListen(config)
   const { role, stored: other } = peer.presence
   if (peer.condition !== 'alive' || peer.hungIn !== undefined || role === 'stopped') return 0
@@ -180,6 +184,8 @@ function patienceOf({ peer, stored }: Candidate, config: CoreConfig): number {
   // A restored backup waits for this member.
   const isBetter =
     other?.kind === 'recovered' && !other.isRestored && !isPreferred(stored, other, config)
+  // Both this folder and the witness's may be from before a force.
+  if (isBetter && hasPeerOtherHistory(state)) return Number.POSITIVE_INFINITY
   return role === 'starting' && !isBetter && other?.kind !== 'recovering'
     ? 0
     : windowsToListen(config)

@@ -8,6 +8,7 @@ import {
   areSameFolders,
   type FolderEpochs,
   laterFolders,
+  lostFolderEpochs,
   noFolderEpochs,
   witnessEpochOf,
 } from '../../util/folder-epochs.js'
@@ -70,10 +71,17 @@ function doBothKeepTwoCopies({ twoCopies, peer }: State): boolean {
   return twoCopies !== undefined && peer?.presence.hasTwoCopies === true
 }
 
-/** Whether the disks of both members have what the primary knows. */
-function areFoldersStored(state: PrimaryState): boolean {
+/**
+ * Whether the disks of both members have what the primary knows. A joiner whose log is no earlier than
+ * any folder needs no repair of a damaged vote file: if that can be read after all, it has the values.
+ */
+function areFoldersStored(state: PrimaryState, logEpoch = 0): boolean {
+  const known = foldersOf(state)
+  const isUsual = logEpoch >= Math.max(...Object.values(known))
   const stored = [state.twoCopies?.storedFolders ?? noFolderEpochs, state.peer?.presence.folders]
-  return stored.every((folders) => areSameFolders(folders, foldersOf(state)))
+  return stored.every(
+    (each) => areSameFolders(each, known) || (isUsual && areSameFolders(each, lostFolderEpochs)),
+  )
 }
 
 /** Undefined if the transfer to `joiner` may begin. Otherwise the step that leads to that. */
@@ -88,7 +96,7 @@ export function admitFolder(
   const folders = foldersOf(state)
   if (logEpoch === undefined || folders[config.self] === 0) return stay(state)
   if (!isNewFolder(logEpoch, folders[peerOf(config.self)]) || state.admitted === joiner)
-    return areFoldersStored(state) ? undefined : stay(state)
+    return areFoldersStored(state, logEpoch) ? undefined : stay(state)
   if (!mayClaim(state, config)) return readIfUnknown(state)
   const record = recordOf(state.history, nextOwnEpoch(state, config), config)
   return claim(state, { type: 'go-solo', admits: joiner }, record, event)

@@ -30,6 +30,7 @@ import {
 import type { Effect, HistoryStart, Transition } from '../effect.js'
 import type { Event, RoleEvent, VoteFile } from '../event.js'
 import { hasFormerFolder } from '../former-folders.js'
+import { isHistoryInDoubt } from '../history-order.js'
 import { isFromObserver, isPaired } from '../presence.js'
 import type {
   Consent,
@@ -238,7 +239,7 @@ export function startTimer({ startWindow }: CoreConfig): Effect {
 
 function withVote(
   state: StartingState,
-  { vote = noEpoch, formerWitness, folders }: VoteFile,
+  { vote = noEpoch, formerWitness, folders, sharedHistory }: VoteFile,
   config: CoreConfig,
 ): StartingState {
   const highest = epochOf(Math.max(state.highest, vote, ...Object.values(folders ?? {})))
@@ -248,6 +249,7 @@ function withVote(
     ...(salvaged && { salvaged }),
     ...(formerWitness && { formerWitness }),
     ...(folders && { folders, storedFolders: folders }),
+    ...(sharedHistory && { sharedHistory }),
   }
   return { ...state, highest, ...(config.hasTwoCopies && { twoCopies }) }
 }
@@ -393,6 +395,7 @@ function tryResume(
   if (usesTail(state) && state.election?.tail !== 'closed') return stay(state)
   if (needsVote(state, config.self) || isBackupHeld(state)) return stay(state)
   if (state.twoCopies && hasFormerFolder(state, config.self)) return stay(state)
+  if (isHistoryInDoubt(state, config.self)) return stay(state)
   const record = resumedRecord(state, stored, event, config)
   if (!config.hasArbiter) return beginAsFirst(state, record, config, 'recovered')
   if (state.kept === undefined) return go(state, startTimer(config))
