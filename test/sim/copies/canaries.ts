@@ -279,6 +279,23 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   'former-log-votes': { breaks: 'S2', firstSeed: 4, ...forgetsFolders({ a: 0, b: 0 }) },
   'former-log-claims': { breaks: 'S2', ...overlooksFolders() },
   'former-record-counts': { breaks: 'S2', firstSeed: 20, ...forgetsFolders({ witness: 0 }) },
+  'lost-vote-file-trusts-peer': {
+    breaks: 'S2',
+    ...inState((state) => {
+      const { formerWitness, folders } = state.twoCopies ?? {}
+      if (state.role !== 'starting' || !formerWitness || folders?.a) return state
+      return { ...state, twoCopies: { ...state.twoCopies, folders: { a: 1, b: 1, witness: 1 } } }
+    }),
+  },
+  'epochs-order-histories': {
+    breaks: 'S2',
+    firstSeed: 6,
+    ...inState((state) => {
+      const sharedHistory = state.role === 'starting' && state.peer?.presence.history
+      if (!sharedHistory || !state.twoCopies) return state
+      return { ...state, twoCopies: { ...state.twoCopies, sharedHistory } }
+    }),
+  },
   'older-code-stays-primary': {
     breaks: 'S14',
     firstSeed: 7,

@@ -53,6 +53,14 @@ export class TwoCopiesCheck {
     this.exposed = Math.max(this.#committed.frames, ...ids.map((id) => this.#logEnd(id).frames))
   }
 
+  /** Call when an operator gives up all three disks for a backup. The next history may have lower epochs. */
+  onFreshStart(): void {
+    this.#committed = nowhere
+    this.#uploadedIn = 0
+    this.#lines.clear()
+    this.onLoss()
+  }
+
   /** Call when both members are paired with sound disks. */
   onSound(): void {
     this.#hasLoss = false

@@ -11,6 +11,8 @@ import type { TwoCopiesCheck } from './check.js'
 import type { Episodes } from './episodes.js'
 import { type Parties, parties } from './parties.js'
 
+const hourMs = 3_600_000
+
 export class Losses {
   readonly #world: World
   readonly #dice: Dice
@@ -119,10 +121,86 @@ export class Losses {
       this.#check.onLoss()
       world.reconnect()
       const two = parties.filter((each) => each !== holder)
+      const losesVote = world.settings.seed % 16 >= 8
+      if (losesVote) this.#loseVoteFile(two.find((each) => each !== party))
       for (const each of two) all.repair(each)
       await world.run(3_500)
+      if (losesVote) return await this.#mountUnlessPaired(party, mount)
     }
     await all.untilSound()
+  }
+
+  #loseVoteFile(party): void {
+    if (party === 'witness') return
+    const { permits } = this.#world.disks[party]
+    const path = [...permits.files.keys()].find((each) => each.endsWith('.vote'))
+    this.#world.note(`${party}: lose the vote file`)
+    if (this.#dice.oneOf(false, true)) permits.flip(path, 200)
+    else permits.wipe()
+  }
+
+  /**
+   * All three start with new folders, and a backup is forced while the clock is behind the pair's epochs.
+   * A member's former volume then returns, before or after the new history has passed those epochs.
+   */
+  async forceBehindEpochs(): Promise<void> {
+    const [world, dice, all] = [this.#world, this.#dice, this.#parties]
+    if (!(await all.untilSound())) return
+    world.workload.isIdle = true
+    await world.run(2_000)
+    const [id, party] = [world.lastPrimary, dice.oneOf(...ids)]
+    const restore = takeBackup(world, id)
+    if (!(await this.#restartAhead(hourMs))) return
+    for (const each of parties) this.#stop(each)
+    const mountFormer = this.#unmount(party)
+    for (const each of parties) this.#diskOf(each).wipe()
+    world.loseRecord()
+    this.#check.onFreshStart()
+    // TWO-COPIES.md: "The pair continues from a restored backup only when you force that member"
+    world.judge.excuses.isInDoubt = true
+    await restore()
+    this.#check.onLoss()
+    for (const each of parties) all.repair(each)
+    await world.run(3_000)
+    world.note(`force ${id} behind the epochs`)
+    world.force(id)
+    world.workload.isIdle = false
+    if (!(await all.untilSound())) return
+    if (dice.oneOf(false, true) && !(await this.#restartAhead(2 * hourMs))) return
+    if (dice.oneOf(false, true)) world.cutPower(peerOf(party))
+    await all.serves(5)
+    for (const each of parties) this.#stop(each)
+    const mountLater = this.#unmount(party)
+    world.note(`${party}: mount the folder from before the force`)
+    mountFormer()
+    this.#check.onLoss()
+    const away = dice.oneOf('witness', 'witness', peerOf(party), undefined)
+    for (const each of parties) if (each !== away) all.repair(each)
+    await world.run(3_500)
+    await this.#mountUnlessPaired(party, mountLater)
+  }
+
+  /** What an operator does if the pair waits for a party's later folder. */
+  async #mountUnlessPaired(party, mount: () => void): Promise<void> {
+    if (!this.#world.pair.isPaired) {
+      this.#stop(party)
+      mount()
+      this.#check.onLoss()
+    }
+    this.#parties.hasLoss = true
+    await this.#parties.untilSound()
+  }
+
+  /** Raises the epochs, but not pair time. */
+  async #restartAhead(leadMs: number): Promise<boolean> {
+    const world = this.#world
+    for (const id of ids) this.#stop(id)
+    for (const id of ids) world.pair.timeOf(id).stepWallClock(leadMs)
+    world.start(...ids)
+    const hasEpoch = ({ state }) => state.claim ?? state.election?.vote
+    await world.until(() => world.pair.members.some(hasEpoch), 8_000, 0.02)
+    for (const id of ids) world.pair.timeOf(id).stepWallClock(-leadMs)
+    return await this.#parties.untilSound()
   }
 
   /** Returns a function that puts the present files back. They are no copies then. */

@@ -315,6 +315,73 @@ t.test('both members continue without the witness if one vote file is damaged', 
   }
 })
 
+t.test('a vote file that can be neither read nor written delays a new folder', async (t) => {
+  const { world, check, serves, end } = await open()
+  const { permits } = world.disks.b
+  world.kill('b')
+  permits.isFailing = true
+  t.ok(await world.pairUp(), 'its own member joins')
+  world.kill('a')
+  assert.ok(await serves())
+  check.onLoss()
+  world.disks.a.wipe()
+  world.start('a')
+  t.notOk(await world.until(() => world.pair.isPaired, 4_000))
+  t.ok(await serves())
+  permits.isFailing = false
+  await end()
+})
+
+t.test('a member without its vote file does not count a former folder', async (t) => {
+  const { world, check, serves, end } = await open()
+  world.kill('b')
+  const mountFormer = world.disks.b.snapshot()
+  check.onLoss()
+  world.disks.b.wipe()
+  assert.ok(await world.pairUp())
+  world.kill('a')
+  assert.ok(await serves())
+  world.kill('b')
+  world.arbiter.setDown(true)
+  const mountLater = world.disks.b.snapshot()
+  check.onLoss()
+  mountFormer()
+  world.disks.a.permits.wipe()
+  world.start(...ids)
+  t.notOk(await serves(4_000))
+  world.kill('b')
+  mountLater()
+  await end()
+})
+
+for (const isWaived of [false, true]) {
+  const how = isWaived ? 'with one copy' : 'from a backup'
+  t.test(`after a force ${how}, both members continue without the witness`, async (t) => {
+    const { world, check, serves, end } = await open()
+    world.workload.isIdle = true
+    await world.run(2_000)
+    const restore = takeBackup(world, 'a')
+    for (const id of ids) world.kill(id)
+    check.onLoss()
+    world.judge.excuses.isInDoubt = true
+    if (isWaived) world.arbiter.setDown(true)
+    else {
+      world.disks.a.wipe()
+      await restore()
+    }
+    world.start('a')
+    await world.run(3_000)
+    world.force('a')
+    world.workload.isIdle = false
+    assert.ok(await serves())
+    world.cutPower('a')
+    world.arbiter.setDown(true)
+    world.start(...ids)
+    t.ok(await serves())
+    await end()
+  })
+}
+
 t.test('a volume of the witness that is mounted before a member returns is used', async (t) => {
   const { world, check, serves, end } = await open()
   world.kill('b')

@@ -128,6 +128,7 @@ class Rounds {
     if (this.#isClean && [0, 5, 6].includes(world.settings.seed % 8))
       await this.#losses.putCopyBack()
     if (this.#isClean && [1, 2, 4].includes(world.settings.seed % 8)) await this.#losses.mountLate()
+    if (this.#isClean && world.settings.seed % 8 === 6) await this.#losses.forceBehindEpochs()
     if (this.#isClean) await world.finish()
   }
 
