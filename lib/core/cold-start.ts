@@ -190,7 +190,7 @@ export function needsVote(state: StartingState, self: MemberId): boolean {
   if (stored?.kind !== 'recovered' || stored.isSolo || stored.isRestored) return false
   const other = storedOfPeer(state)
   const hasMoved = twoCopies?.formerWitness !== undefined
-  if (isOwnLog(other) && !mayPeerBeFormer(state, other, self)) {
+  if (isOwnLog(other) && !mayPeerBeFormer(state, self)) {
     const areVoters = peer?.presence.hasTwoCopies === true && mayVote(stored) && mayVote(other)
     // Only a primary can have both members note an empty witness's folder.
     const isNewFolder = twoCopies !== undefined && kept === 'nothing'

@@ -85,7 +85,7 @@ export type InstantEffect =
   | { readonly type: 'store-witness'; readonly isCurrent: boolean }
   /** Write them to the disk, and report `folders-stored`. */
   | { readonly type: 'store-folders'; readonly folders: FolderEpochs }
-  /** Write `TwoCopies.sharedHistory` to the disk. Later folder epochs imply it. */
+  /** Write `TwoCopies.sharedHistory` to the disk. It is there at the latest when later folder epochs are. */
   | { readonly type: 'store-history'; readonly history: HistoryId | undefined }
   /** Ask the witness once for the state of its tail, and report `tail-checked`. */
   | { readonly type: 'check-tail' }

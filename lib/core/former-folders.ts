@@ -6,14 +6,7 @@
 import { epochOf, type MemberId, peerOf } from '../util/branded.js'
 import { type FolderEpochs, noFolderEpochs, witnessEpochOf } from '../util/folder-epochs.js'
 import type { Event } from './event.js'
-import type {
-  ArbiterRecord,
-  CoreConfig,
-  RecoveredState,
-  StartingState,
-  State,
-  StoredState,
-} from './state.js'
+import type { ArbiterRecord, CoreConfig, StartingState, State, StoredState } from './state.js'
 
 type HeardEvent = Extract<Event, { type: 'heard' }>
 
@@ -39,18 +32,15 @@ export function discountFormerPeer(heard: HeardEvent, state: State, self: Member
 
 /**
  * For a member that may have lost its vote file, and with it the peer's folder epoch. The record has that
- * too. Otherwise only the last epoch of its own log is known to be no earlier.
+ * too. Without the record, it is known only to be no later than the last epoch of this member's log.
  */
-export function mayPeerBeFormer(
-  state: StartingState,
-  log: RecoveredState,
-  self: MemberId,
-): boolean {
+export function mayPeerBeFormer(state: StartingState, self: MemberId): boolean {
   const [{ twoCopies, stored, kept }, peer] = [state, peerOf(self)]
   if (twoCopies?.formerWitness === undefined || foldersOf(state)[peer] > 0) return false
   if (stored?.kind !== 'recovered') return false
   const isRecorded = typeof kept === 'object' && kept.history === stored.history
-  return isFormerLog(log, isRecorded ? (kept.folders?.[peer] ?? 0) : stored.epoch)
+  const folderEpoch = isRecorded ? (kept.folders?.[peer] ?? 0) : stored.epoch
+  return isFormerLog(state.peer?.presence.stored, folderEpoch)
 }
 
 /** Whether the witness's record shows that this member has since worked with another folder. */

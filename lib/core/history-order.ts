@@ -10,7 +10,7 @@ import type { Transition } from './effect.js'
 import type { StartingState, State } from './state.js'
 import { go, stay } from './transition.js'
 
-/** Call after every event, and before `noteFolders`: stored folder epochs then imply the history. */
+/** Call after every event, and before `noteFolders`, so that a join which waits for the vote file waits for this too. */
 export function noteHistory(state: State): Transition<State> {
   const { twoCopies } = state
   if (twoCopies === undefined) return stay(state)

@@ -70,7 +70,7 @@ export interface Presence {
   readonly folders?: FolderEpochs
   /** Set with `folders` by a loading member. See `LoadingState`. */
   readonly logEpoch?: number
-  /** Set by a primary with two copies whose peer's log of another history would be from a former folder. */
+  /** Set by a primary with two copies once its peer's folder has joined its history. */
   readonly isHistoryShared?: true
 }
 

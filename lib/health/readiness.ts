@@ -7,8 +7,9 @@
 import type { Role } from '../api/events.js'
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
+import { arbiterRecord } from '../core/claims.js'
 import { isBackupHeld, needsVote } from '../core/cold-start.js'
-import { foldersOf, isNewFolder } from '../core/former-folders.js'
+import { foldersOf, isNewFolder, mayPeerBeFormer } from '../core/former-folders.js'
 import { hasPeerOtherHistory, isHistoryInDoubt } from '../core/history-order.js'
 import { awaitsTail } from '../core/roles/election.js'
 import { mayBeForced } from '../core/roles/force.js'
@@ -258,6 +259,8 @@ export function coldStartReason(
     return `${subject} has a backup, but ${heldBackupReason(state, self)}`
   const rivalry = otherHistoryReason(state, self)
   if (rivalry) return `${subject} ${has}, but ${rivalry}`
+  if (theirs?.role === 'starting' && mayPeerBeFormer(state, self))
+    return `${subject} ${has}, but without its vote file it cannot tell whether ${other} has later calls in another folder; start the witness with the folder that it last had, or stop ${other} and force ${subject}`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
   const mayVote = theirs?.ballot && !('hasGivenWay' in (theirs.stored ?? {}))
   if (needsVote(state, self) && !isPeerActive && !mayVote)
@@ -309,14 +312,18 @@ function otherHistoryReason(state: StartingState, self: MemberId): string | unde
   const [{ stored, peer, twoCopies }, other] = [state, `member ${peerOf(self)}`]
   if (!twoCopies || stored?.kind !== 'recovered' || stored.isRestored) return undefined
   const { role, history, epoch = 0 } = peer?.condition === 'alive' ? peer.presence : {}
-  const leave = `restart member ${self} with the folder that it last had, or an empty one`
+  const leave = `restart member ${self} with its latest folder or an empty one`
   if (role === 'primary' && history !== stored.history && epoch < stored.epoch)
     return `${other} serves another history; to join that, ${leave}`
-  if (hasPeerOtherHistory(state))
-    return `${other} has another history, and either may be from before a forced start; if they do not continue, start the witness, and stop the member whose folder is outdated`
+  if (hasPeerOtherHistory(state)) {
+    const recorded = arbiterRecord(state)?.history
+    const holder = recorded === stored.history ? `member ${self}` : recorded === history && other
+    const witness = holder ? `has that of ${holder}` : state.outage ? 'is away' : 'has neither'
+    return `${other} has another history, and the witness ${witness}; if the wait lasts, stop the member whose folder is from before the last forced start, and force the other if it still waits`
+  }
   const isAlone = role === undefined || role === 'starting' || role === 'stopped'
   return isAlone && stored.isSolo && isHistoryInDoubt(state, self)
-    ? `the witness has another history, which may be later; start ${other}, ${leave}, or force it and give up that history`
+    ? `the witness has another history, which may be later; to keep that, ${leave}; to give it up, force member ${self}`
     : undefined
 }
 

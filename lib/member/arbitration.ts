@@ -71,7 +71,7 @@ export class Arbitration<State> {
     const failure = runtime.config.hasTwoCopies && votes?.failure
     return {
       ...(failure && {
-        'vote-failing': `${failure}; after a restart, this member might not continue without its peer, and no party can join with an empty folder. Check the disk`,
+        'vote-failing': `${failure}; after a restart, this member might not continue without its peer, and joins wait once any party has a new folder. Check the disk`,
       }),
       'arbiter-unreachable': this.#whyUnreachable,
       'arbiter-unwritable': this.#claims?.writeFailure,

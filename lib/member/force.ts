@@ -6,6 +6,8 @@
 import { PairError } from '../api/errors.js'
 import type { ForceOptions } from '../api/member.js'
 import { compareStored } from '../core/cold-start.js'
+import { mayPeerBeFormer } from '../core/former-folders.js'
+import { hasPeerOtherHistory } from '../core/history-order.js'
 import { awaitsTail } from '../core/roles/election.js'
 import {
   awaitsSecondDisk,
@@ -165,6 +167,10 @@ function refusalReason<State>({ state, coreConfig, arbitration }: Host<State>): 
   if (isStranded) {
     return 'it does not need the arbiter yet; the primary restores the record, at the latest when the standby is stopped'
   }
+  if (state.role === 'starting' && hasPeerOtherHistory(state))
+    return 'its peer has another history, which may be the later one; to give that up, stop the peer first'
+  if (state.role === 'starting' && mayPeerBeFormer(state, coreConfig.self))
+    return "its peer may still continue with the witness's last folder; if that is lost, stop the peer first"
   const isWinning = state.role === 'starting' && compareStored(state, coreConfig) === 'wins'
   if (isWinning && (state.twoCopies || state.peer?.presence.hasTwoCopies))
     return 'its peer may still continue with the witness; start the witness, or stop the peer first'

@@ -246,6 +246,12 @@ t.test('without its vote file, a member counts no peer that may be a former one'
   const unread = { kept: undefined, outage: 'new' }
   t.ok(proposes(baseEpoch, unread))
   t.notOk(proposes(99, unread))
+  const earlier = peer(voter(recovered({ epoch: epochOf(99) })))
+  const waiting = candidate({ twoCopies: lost, peer: earlier, ...unread })
+  t.match(
+    coldStartReason(waiting, 'a'),
+    /without its vote file .* stop member b and force member a/,
+  )
   t.ok(proposes(99, {}), 'the record has the folder epoch')
   t.notOk(proposes(99, { kept: { ...formerRecord, folders: { ...folders, b: 100 } } }))
   t.ok(proposes(99, { kept: { ...formerRecord, folders: undefined } }))

@@ -55,10 +55,16 @@ t.test('a later epoch wins only over the history that its force has replaced', a
     const from = (shared) => candidate({ ...over, twoCopies: sharing(shared), peer: peer(said) })
     t.ok(typesOf(from(otherHistory), heard(said)).includes(effect))
     t.notOk(typesOf(from(history), heard(said)).includes(effect))
-    t.notOk(mayBeForced(from(otherHistory), a))
-    t.ok(mayBeForced(from(history), a))
-    t.match(coldStartReason(from(history), 'a'), /member b has another history/)
+    t.notOk(mayBeForced(from(history), a), 'the operator stops the peer first')
   }
+})
+
+t.test('the status says whose history the witness has', async (t) => {
+  const reason = (over) => coldStartReason(candidate({ peer: peer(rival(103)), ...over }), 'a')
+  t.match(reason({}), /member b has another history, and the witness has that of member a;/)
+  t.match(reason({ kept: otherRecord }), /the witness has that of member b;/)
+  t.match(reason({ kept: 'nothing' }), /the witness has neither;/)
+  t.match(reason({ kept: undefined, outage: 'new' }), /the witness is away;/)
 })
 
 t.test('the tail continues a history only if the peer has no later epoch of another', async (t) => {

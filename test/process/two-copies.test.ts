@@ -544,6 +544,38 @@ for (const [late, behind, reason] of [
   })
 }
 
+t.test('two folders from before a force wait beside the forced member', async (t) => {
+  const { pair, client, primary, standby } = await open(t)
+  const [backup, config] = [join(pair.folder, 'backup'), pair.configOf(primary)]
+  const force = (to) => pair.client(to).switchover({ to, force: true }, 30_000)
+  const untilReason = (id, reason) =>
+    pair.untilStatus(id, ({ readiness }) => reason.test(readiness.because))
+  await client.call('add')
+  t.has(await hotpair(t, ['backup', backup, '--config', config]), { code: 0 })
+  await pair.kill([...ids, 'witness'])
+  unmount(pair.diskOf(primary))
+  const mounts = [pair.diskOf(standby), join(pair.folder, 'witness')].map(unmount)
+  t.has(await hotpair(t, ['restore', backup, '--config', config]), { code: 0 })
+  for (const name of ['witness', ...ids]) await startParty(pair, name)
+  await untilReason(primary, /has a backup.*force/)
+  await force(primary)
+  await pair.untilPaired()
+  t.equal(await client.call('add'), 2)
+  await pair.kill([...ids, 'witness'])
+  for (const mount of mounts) mount()
+  pair.start(primary)
+  await untilReason(primary, /has recovered/)
+  pair.start(standby)
+  await untilReason(standby, /has another history/)
+  await pair.startWitness()
+  await untilReason(standby, RegExp(`the witness has that of member ${standby}`))
+  await untilReason(primary, /files from before its storage folder was last replaced/)
+  await t.rejects(force(standby), { code: 'ERR_HOTPAIR_FORCE', message: /another history/ })
+  await pair.kill([standby])
+  await force(primary)
+  t.equal(await client.call('add'), 3)
+})
+
 t.test('a volume that is mounted under a waiting member brings its vote file', async (t) => {
   const { pair, client, primary, standby } = await open(t, { timing: shortTiming })
   const witnessFolder = join(pair.folder, 'witness')

@@ -155,7 +155,7 @@ function voterOf(state: StartingState, config: CoreConfig): Voter | undefined {
   if (peer?.condition !== 'alive' || peer.presence.settings !== config.settings) return undefined
   const { ballot, stored: log } = peer.presence
   if (!ballot || !mayVote(log) || !mayVote(stored)) return undefined
-  if (mayPeerBeFormer(state, log, config.self)) return undefined
+  if (mayPeerBeFormer(state, config.self)) return undefined
   // Calls that the earlier log has answered from one disk are in no other. An operator decides.
   const earlier = isPreferred(stored, log, config) ? log : stored
   return earlier.isSolo && comparePoints(stored, log) !== 0 ? undefined : { ...ballot, log }

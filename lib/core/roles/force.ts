@@ -17,7 +17,6 @@ import { compareStored, isBackupHeld, isPeerWithoutLog, mayOverrulePeer } from '
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { foldersOf } from '../former-folders.js'
-import { isPeerUnrelated } from '../history-order.js'
 import type {
   CoreConfig,
   FencedState,
@@ -214,8 +213,7 @@ function mayPeerBePrimary(state: State, config: CoreConfig | undefined): boolean
   const { peer, role } = state
   if (peer?.condition !== 'alive' || peer.presence.isBlank) return false
   const { role: peerRole } = peer.presence
-  if (peerRole === 'starting')
-    return !mayOverrulePeer(state, config) && !(role === 'starting' && isPeerUnrelated(state))
+  if (peerRole === 'starting') return !mayOverrulePeer(state, config)
   // A peer that loads from this primary holds nothing that the primary lacks.
   if (peerRole === 'loading') return role !== 'primary'
   // A fenced peer will load from the forced member.
