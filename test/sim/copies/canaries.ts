@@ -281,6 +281,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   'former-record-counts': { breaks: 'S2', firstSeed: 20, ...forgetsFolders({ witness: 0 }) },
   'lost-vote-file-trusts-peer': {
     breaks: 'S2',
+    firstSeed: 12,
     ...inState((state) => {
       const { formerWitness, folders } = state.twoCopies ?? {}
       if (state.role !== 'starting' || !formerWitness || folders?.a) return state

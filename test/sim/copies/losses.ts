@@ -154,6 +154,7 @@ export class Losses {
     for (const each of parties) this.#stop(each)
     const mountFormer = this.#unmount(party)
     for (const each of parties) this.#diskOf(each).wipe()
+    for (const each of ids) world.pair.diskOf(each)?.wipe?.()
     world.loseRecord()
     this.#check.onFreshStart()
     // TWO-COPIES.md: "The pair continues from a restored backup only when you force that member"
@@ -174,7 +175,7 @@ export class Losses {
     world.note(`${party}: mount the folder from before the force`)
     mountFormer()
     this.#check.onLoss()
-    const away = dice.oneOf('witness', 'witness', peerOf(party), undefined)
+    const away = dice.oneOf('witness', 'witness', 'witness', peerOf(party), undefined, undefined)
     for (const each of parties) if (each !== away) all.repair(each)
     await world.run(3_500)
     await this.#mountUnlessPaired(party, mountLater)
