@@ -252,6 +252,7 @@ t.test('without its vote file, a member counts no peer that may be a former one'
     coldStartReason(waiting, 'a'),
     /without its vote file .* stop member b and force member a/,
   )
+  t.notMatch(coldStartReason({ ...waiting, stored: empty }, 'a'), /vote file/)
   t.ok(proposes(99, {}), 'the record has the folder epoch')
   t.notOk(proposes(99, { kept: { ...formerRecord, folders: { ...folders, b: 100 } } }))
   t.ok(proposes(99, { kept: { ...formerRecord, folders: undefined } }))

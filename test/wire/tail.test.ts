@@ -219,7 +219,9 @@ t.test('a presence carries the mode in every role, and a ballot', async (t) => {
   const data = Buffer.from(encodePresence(ballot))
   t.equal(data.readUInt8(55) & 128, 128)
   t.equal(hex(data.subarray(88, 105)), `${hex48(103)}0000${hex48(102)}000002`)
-  t.equal(encodePresence(presenceOf(primary({ twoCopies }), a))[41], 5)
+  const flagsOf = (own) => encodePresence(presenceOf(primary({ twoCopies: own }), a))[41]
+  t.equal(flagsOf({ vote: 0 }), 5)
+  t.equal(flagsOf(twoCopies), 5 + 16, 'its history is shared')
 })
 
 t.test('a ballot beyond 48 bits is left out', async (t) => {
