@@ -8,6 +8,7 @@ import t from 'tap'
 import { optionsOf, portsOfPair } from '../member/support.js'
 import { installFormer, skip } from '../process/former.js'
 import { failureOf } from '../service/support.js'
+import { temporaryFolder } from '../support/folder.js'
 import { eventually, soon } from '../support/timing.js'
 
 const stuck = {
@@ -34,7 +35,7 @@ const service = {
 
 t.test('the new rules apply after an upgrade, and end with a rollback', { skip }, async (t) => {
   const old = await import(join(installFormer('0.3.0'), 'service/index.js'))
-  const [folder, ports, servers, faults] = [t.testdir(), await portsOfPair(), {}, new Set()]
+  const [folder, ports, servers, faults] = [temporaryFolder(t), await portsOfPair(), {}, new Set()]
   const open = async (id: string, release): Promise<void> => {
     await servers[id]?.close()
     const { app, ...options } = optionsOf(id, ports, undefined)

@@ -6,6 +6,7 @@ import * as current from 'hotpair/service'
 import t from 'tap'
 import { optionsOf, portsOfPair, startAlone } from '../member/support.js'
 import { installFormer, skip } from '../process/former.js'
+import { temporaryFolder } from '../support/folder.js'
 import { soon } from '../support/timing.js'
 
 /** Their repair takes longer than a join. */
@@ -25,7 +26,7 @@ const serviceWith = (indexes) => ({
 
 t.test('deleted rows leave an index that had an unfit field in this build', { skip }, async (t) => {
   const former = await import(join(installFormer('0.4.0'), 'service/index.js'))
-  const [folder, ports] = [t.testdir(), await portsOfPair()]
+  const [folder, ports] = [temporaryFolder(t), await portsOfPair()]
   const open = async (id, build, indexes) => {
     const { app, ...options } = optionsOf(id, ports, undefined)
     const storage = { folder: join(folder, id) }
