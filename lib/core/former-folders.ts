@@ -6,7 +6,14 @@
 import { epochOf, type MemberId, peerOf } from '../util/branded.js'
 import { type FolderEpochs, noFolderEpochs, witnessEpochOf } from '../util/folder-epochs.js'
 import type { Event } from './event.js'
-import type { ArbiterRecord, CoreConfig, StartingState, State, StoredState } from './state.js'
+import type {
+  ArbiterRecord,
+  CoreConfig,
+  Joiner,
+  StartingState,
+  State,
+  StoredState,
+} from './state.js'
 
 type HeardEvent = Extract<Event, { type: 'heard' }>
 
@@ -61,19 +68,27 @@ export function discountFormerLog(state: State, { self }: CoreConfig): State {
 }
 
 /** Whether a joiner needs a new folder epoch, and so the witness. */
-export function isNewFolder(logEpoch: number, folderEpoch: number): boolean {
-  return folderEpoch === 0 || logEpoch < folderEpoch
+export function isNewFolder({ logEpoch, isFirstJoin }: Joiner, folderEpoch: number): boolean {
+  if (logEpoch === undefined) return false
+  return isFirstJoin === true || folderEpoch === 0 || logEpoch < folderEpoch
 }
 
-/** The last epoch of the log with which a member begins to load, or 0 if that log must not count. */
-export function logEpochOf(state: State): number {
+/** What a member that begins to load says about its folder. */
+export function joinerOf(state: State): Joiner {
+  // Nobody has noted a folder that was replaced before the member had two copies.
+  const isUnnoted = state.role === 'starting' && state.twoCopies?.folders === undefined
+  const isFirstJoin = isUnnoted || (state.role === 'loading' && state.isFirstJoin)
+  return { logEpoch: logEpochOf(state), ...(isFirstJoin && { isFirstJoin }) }
+}
+
+function logEpochOf(state: State): number {
   if (state.role === 'loading') return state.logEpoch ?? state.epoch
   if (state.role !== 'starting') return state.epoch
   const { stored, twoCopies, peer } = state
   // The epochs of another history say nothing about the folder.
   const { isHistoryShared, history } = { ...peer?.presence }
   if (isHistoryShared && stored?.kind === 'recovered' && stored.history !== history) return 0
-  // Nobody has noted a folder that was replaced before the member had two copies.
-  const isKnown = twoCopies?.folders !== undefined && !twoCopies?.salvaged
-  return isKnown && stored?.kind === 'recovered' && !stored.isRestored ? stored.epoch : 0
+  return stored?.kind === 'recovered' && !stored.isRestored && !twoCopies?.salvaged
+    ? stored.epoch
+    : 0
 }

@@ -4,7 +4,7 @@ import { type Epoch, epochOf } from '../util/branded.js'
 import { noFolderEpochs } from '../util/folder-epochs.js'
 import { claimedEpoch, partnerOf } from './claims.js'
 import type { Event } from './event.js'
-import { logEpochOf } from './former-folders.js'
+import { foldersOf, joinerOf } from './former-folders.js'
 import type {
   CoreConfig,
   Presence,
@@ -139,8 +139,8 @@ function quorumPresence(state: State, config: CoreConfig): Partial<Presence> {
 function twoCopiesPresence(state: State, twoCopies: TwoCopies): Partial<Presence> {
   const { vote, storedFolders, sharedHistory } = twoCopies
   if (state.role === 'starting') {
-    const ballot = mayVote(state.stored) && { ballot: { highest: state.highest, vote } }
-    return { hasTwoCopies: true, ...ballot }
+    const ballot = { highest: state.highest, vote, witnessEpoch: foldersOf(state).witness }
+    return { hasTwoCopies: true, ...(mayVote(state.stored) && { ballot }) }
   }
   const repairNonce = state.role === 'primary' ? state.repair?.nonce : echoOfFollower(state)
   const isShared = state.peer?.presence.hasTwoCopies && ('primary' in state || 'mode' in state)
@@ -149,7 +149,7 @@ function twoCopiesPresence(state: State, twoCopies: TwoCopies): Partial<Presence
     hasClaimPermit: true,
     ...(repairNonce && { repairNonce }),
     ...(isShared && { folders: storedFolders ?? noFolderEpochs }),
-    ...(isShared && state.role === 'loading' && { logEpoch: logEpochOf(state) }),
+    ...(isShared && state.role === 'loading' && joinerOf(state)),
     ...(state.role === 'primary' && state.history === sharedHistory && { isHistoryShared: true }),
   }
 }

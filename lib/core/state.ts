@@ -16,7 +16,7 @@ import type { FolderEpochs } from '../util/folder-epochs.js'
 import type { LogPoint } from '../util/log-point.js'
 
 /** What a member announces in every heartbeat. Derived from its state by `presenceOf`. */
-export interface Presence {
+export interface Presence extends Joiner {
   readonly role: Role
   /** Set only by a primary, which announces `pairing` as `solo`. */
   readonly mode: Mode | undefined
@@ -68,8 +68,6 @@ export interface Presence {
   readonly ballot?: Ballot
   /** What the disk of a primary or follower has, if both members have two copies. */
   readonly folders?: FolderEpochs
-  /** Set with `folders` by a loading member. See `LoadingState`. */
-  readonly logEpoch?: number
   /** Set by a primary with two copies once its peer's folder has joined its history. */
   readonly isHistoryShared?: true
 }
@@ -80,6 +78,21 @@ export interface Ballot {
   readonly highest: Epoch
   /** Its last vote that is on its disk. A vote for an epoch of its own is a proposal. */
   readonly vote: Epoch
+  /** The witness's folder epoch, which the peer may have lost with its vote file. */
+  readonly witnessEpoch: number
+}
+
+/** What a loading member with two copies has brought. Its heartbeats have this together with `folders`. */
+export interface Joiner {
+  /** The last epoch of its log, or 0 if that must not count. */
+  readonly logEpoch?: number
+  /** Its vote file had no folder epochs. */
+  readonly isFirstJoin?: true
+}
+
+/** A starting peer whose log can be compared. */
+export interface Voter extends Ballot {
+  readonly log: RecoveredState
 }
 
 /** The part of the log that the witness stores. */
@@ -414,7 +427,7 @@ export interface StartingState extends ForceableState {
 }
 
 /** A member that receives a state transfer. It never becomes primary from this role. */
-export interface LoadingState extends CommonState {
+export interface LoadingState extends CommonState, Joiner {
   readonly role: 'loading'
   /** `asking`: needs a snapshot. `catching-up`: has installed it and follows the later frames. */
   readonly phase: 'asking' | 'catching-up'
@@ -425,8 +438,6 @@ export interface LoadingState extends CommonState {
   readonly history: HistoryId
   /** The member holds a complete state, possibly outdated, and so is not empty. */
   readonly hasState: boolean
-  /** With two copies, the last epoch of the log that it has brought, or 0. Absent if it was in sync. */
-  readonly logEpoch?: number
   /** As in `FencedState`. */
   readonly isDisplaced?: true
   /** The epoch from which this member has stepped down. */

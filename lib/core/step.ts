@@ -309,7 +309,9 @@ function isSamePresence(one: Presence, other: Presence): boolean {
     one.consent === other.consent &&
     one.ballot?.highest === other.ballot?.highest &&
     one.ballot?.vote === other.ballot?.vote &&
+    one.ballot?.witnessEpoch === other.ballot?.witnessEpoch &&
     one.logEpoch === other.logEpoch &&
+    one.isFirstJoin === other.isFirstJoin &&
     one.isHistoryShared === other.isHistoryShared &&
     areSameFolders(one.folders, other.folders)
   )

@@ -11,7 +11,7 @@ import {
 } from '../util/branded.js'
 import type { Effect, Transition } from './effect.js'
 import type { EventContext } from './event.js'
-import { logEpochOf } from './former-folders.js'
+import { joinerOf } from './former-folders.js'
 import { assumesNewPair, isClosing, observerDraw, presenceOf } from './presence.js'
 import type {
   CommonState,
@@ -184,7 +184,7 @@ export function loadFrom(
       state.role === 'fenced' ||
       state.role === 'primary' ||
       (state.role === 'loading' && state.hasState),
-    ...(state.twoCopies && { logEpoch: logEpochOf(state) }),
+    ...(state.twoCopies && joinerOf(state)),
     ...('isDisplaced' in state && isClosing(peer.presence) && { isDisplaced: true }),
     renounced,
     failures: 0,

@@ -230,8 +230,8 @@ const newFolderReason =
 
 /** Whether `joiner`, this member or its peer, needs a new folder epoch. */
 function awaitsWitness(state: State, joiner: MemberId): boolean {
-  const logEpoch = state.role === 'loading' ? state.logEpoch : state.peer?.presence.logEpoch
-  return logEpoch !== undefined && isNewFolder(logEpoch, foldersOf(state)[joiner])
+  const brought = state.role === 'loading' ? state : state.peer?.presence
+  return brought !== undefined && isNewFolder(brought, foldersOf(state)[joiner])
 }
 
 /** What a starting member with `storage` is doing, or what it waits for. */

@@ -33,13 +33,14 @@
  * A member with two copies (docs/PROTOCOL.md#two-copies) sets flag 4 at 41, or flag 128 at 55 while it
  * is starting. It gives no consent, and has version 2 at 104 for its ballot:
  *
- *     88 u48 highest epoch   96 u48 vote
+ *     88 u48 highest epoch   96 u48 vote   112 u48 the witness's folder epoch
  *
  * As primary, it sets flag 16 at 41 once its peer's folder has joined its history.
  *
  * If its peer has two copies too, a primary or follower sets flag 8 at 41, and has in place of the split brain:
  *
  *     96 3 × u48 folder epochs   114 u48 last epoch of the log that a loading member has brought
+ *     flag 32 at 41: the vote file of a loading member had no folder epochs
  *
  * Little-endian. Reserved bytes must be zero, so that a later version can use them.
  */
@@ -76,6 +77,7 @@ const givenWayFlag = 64
 const twoCopiesFlag = 128
 const foldersFlag = 8
 const sharedHistoryFlag = 16
+const firstJoinFlag = 32
 const ballotVersion = 2
 const storedKinds = [undefined, 'recovering', 'empty', 'recovered', 'unusable'] as const
 
@@ -118,7 +120,12 @@ function writeQuorum(bytes: Buffer, presence: Presence): void {
   const { hasTwoCopies, ballot, folders, logEpoch = 0 } = presence
   if (role === 'starting' && hasTwoCopies) bytes.writeUInt8(bytes.readUInt8(55) | twoCopiesFlag, 55)
   if (role !== 'starting') {
-    const notes = [hasTwoCopies, folders !== undefined, presence.isHistoryShared]
+    const notes = [
+      hasTwoCopies,
+      folders !== undefined,
+      presence.isHistoryShared,
+      presence.isFirstJoin,
+    ]
     const flags = bitsOf([hasClaimPermit, honoursPermit, ...notes])
     if (flags === 0 && repairNonce === 0) return
     bytes.set([quorumVersion, flags], 40)
@@ -130,6 +137,7 @@ function writeQuorum(bytes: Buffer, presence: Presence): void {
     bytes.writeUIntLE(ballot.highest, 88, 6)
     bytes.writeUIntLE(ballot.vote, 96, 6)
     bytes.writeUInt8(ballotVersion, 104)
+    bytes.writeUIntLE(Math.min(ballot.witnessEpoch, maxU48), 112, 6)
   } else if (consent && consent.highest <= maxU48) {
     bytes.writeUIntLE(consent.epoch, 88, 6)
     bytes.writeUIntLE(consent.highest, 96, 6)
@@ -143,7 +151,7 @@ function quorumAt(bytes: Buffer, role: Role): Partial<Presence> {
     const [first, second] = [epochOf(bytes.readUIntLE(88, 6)), epochOf(bytes.readUIntLE(96, 6))]
     if (bytes[104] === quorumVersion)
       return { weight: undefined, consent: { epoch: first, highest: second } }
-    const ballot = { highest: first, vote: second }
+    const ballot = { highest: first, vote: second, witnessEpoch: bytes.readUIntLE(112, 6) }
     return {
       ...(bytes.readUInt8(55) & startingPermitFlag && { hasClaimPermit: true }),
       ...(bytes.readUInt8(55) & twoCopiesFlag && { hasTwoCopies: true }),
@@ -158,6 +166,7 @@ function quorumAt(bytes: Buffer, role: Role): Partial<Presence> {
     ...(flags & 2 && { honoursPermit: true }),
     ...(flags & 4 && { hasTwoCopies: true }),
     ...(flags & sharedHistoryFlag && { isHistoryShared: true }),
+    ...(flags & firstJoinFlag && { isFirstJoin: true }),
     ...(repairNonce && { repairNonce }),
     ...(flags & foldersFlag && {
       folders: readFolderEpochs((index) => bytes.readUIntLE(96 + 6 * index, 6)),

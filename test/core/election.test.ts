@@ -89,7 +89,11 @@ t.test('a restarted member remembers its vote, and announces it once it has its 
   t.strictSame([core.state.twoCopies, core.state.highest], [{ vote: epochOfB }, epochOfB])
   t.equal(presenceOf(core.state, a).ballot, undefined)
   core.apply({ type: 'recovered', stored: recovered() })
-  t.strictSame(core.last('announce')?.presence.ballot, { highest: epochOfB, vote: epochOfB })
+  t.strictSame(core.last('announce')?.presence.ballot, {
+    highest: epochOfB,
+    vote: epochOfB,
+    witnessEpoch: 0,
+  })
   t.strictSame(core.last('set-timer'), nextWindow)
 })
 

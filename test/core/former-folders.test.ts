@@ -93,11 +93,22 @@ t.test('a joiner reports only a log that may count', async (t) => {
   t.equal(reported({}), baseEpoch)
   t.equal(reported({ stored: empty }), 0)
   t.equal(reported({ stored: recovered({ isRestored: true }) }), 0)
-  t.equal(reported({ twoCopies: { vote: 0 } }), 0, 'its first join with two copies')
   t.equal(presenceOf(loading({ twoCopies, peer: peer(leader()) }), b).logEpoch, baseEpoch)
   const later = heard(leader({ epoch: epochOf(103) }))
   t.equal(decide(standby({ twoCopies }), later, b).state.logEpoch, baseEpoch)
   t.equal(decide(loading({ twoCopies, logEpoch: 0 }), later, b).state.logEpoch, 0)
+})
+
+t.test('a joiner without a vote file is a new folder, but can confirm its primary', async (t) => {
+  const core = new Core(b, candidate({ twoCopies: { vote: 0 } })).apply(heard(leader()))
+  core.apply({ type: 'folders-stored', folders }).apply(heard(leader({ epoch: epochOf(103) })))
+  const said = presenceOf(core.state, b)
+  t.match(said, { logEpoch: baseEpoch, isFirstJoin: true })
+  t.strictSame(decodePresence(encodePresence(said)), said)
+  const first = joiner({ isFirstJoin: true, repairNonce: 9 })
+  t.match(actions(solo(first), asking), [{ type: 'claim' }])
+  const repair = { nonce: 9, found: undefined, epoch: baseEpoch }
+  t.match(actions(solo(first, { repair }), idle), [{ type: 'store-folders' }])
 })
 
 t.test('a follower stores what its primary announces, and announces its disk', async (t) => {
@@ -257,3 +268,40 @@ t.test('without its vote file, a member counts no peer that may be a former one'
   t.notOk(proposes(99, { kept: { ...formerRecord, folders: { ...folders, b: 100 } } }))
   t.ok(proposes(99, { kept: { ...formerRecord, folders: undefined } }))
 })
+
+t.test('an election gives a member without its vote file the folder epochs', async (t) => {
+  const vote = epochOf(1_001)
+  const elected = (own, witnessEpoch, over = {}) => {
+    const said = voter(recovered({ frames: 9 }), vote)
+    const from = candidate({
+      twoCopies: { ...own, vote, formerWitness: 'none' },
+      peer: peer({ ...said, ballot: { ...said.ballot, witnessEpoch } }),
+      ...{ highest: vote, election: { windows: 2, vote }, ...over },
+    })
+    const { role, twoCopies, kept } = decide(from, idle, a).state
+    return [role, twoCopies.folders.b, twoCopies.folders.witness, kept !== undefined]
+  }
+  for (const own of [{}, knowing(lostFolderEpochs)]) {
+    t.strictSame(elected(own, baseEpoch), ['primary', baseEpoch, baseEpoch, true])
+    t.strictSame(elected(own, 102), ['primary', baseEpoch, 102, false], 'a former record')
+    t.strictSame(elected(own, 102, { kept: undefined }), ['primary', baseEpoch, 102, false])
+    for (const unknown of [0, 1])
+      t.strictSame(elected(own, unknown), ['primary', baseEpoch, vote, false], 'nobody knows')
+  }
+  t.strictSame(elected(twoCopies, 102), ['primary', 1, baseEpoch, true], 'it has its file')
+})
+
+t.test(
+  'a standby with a damaged vote file uses no tail until it has the folder epochs',
+  async (t) => {
+    const lost = { ...knowing(lostFolderEpochs), formerWitness: 'none' }
+    const core = new Core(
+      b,
+      standby({ twoCopies: lost, peer: peer(leader({ folders: undefined })) }),
+    )
+    t.equal(core.apply(idle).last('store-witness'), undefined)
+    core.apply(heard(leader({ mode: 'paired', inSync: b.incarnation })))
+    core.apply({ type: 'folders-stored', folders })
+    t.match(core.last('store-witness'), { isCurrent: true })
+  },
+)

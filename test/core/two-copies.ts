@@ -63,7 +63,7 @@ export function candidate(over: Partial<StartingState> = {}): StartingState {
 
 /** The heartbeat of a starting peer that can vote. */
 export function voter(stored: StoredState, vote = 0, highest = Math.max(vote, 101)): Presence {
-  const ballot = { highest: epochOf(highest), vote: epochOf(vote) }
+  const ballot = { highest: epochOf(highest), vote: epochOf(vote), witnessEpoch: folders.witness }
   return { ...reporting(stored), hasTwoCopies: true, ballot }
 }
 

@@ -219,6 +219,7 @@ t.test('a presence carries the mode in every role, and a ballot', async (t) => {
   const data = Buffer.from(encodePresence(ballot))
   t.equal(data.readUInt8(55) & 128, 128)
   t.equal(hex(data.subarray(88, 105)), `${hex48(103)}0000${hex48(102)}000002`)
+  t.equal(hex(data.subarray(105, 120)), `${'00'.repeat(7)}${hex48(ballot.ballot.witnessEpoch)}0000`)
   const flagsOf = (own) => encodePresence(presenceOf(primary({ twoCopies: own }), a))[41]
   t.equal(flagsOf({ vote: 0 }), 5)
   t.equal(flagsOf(twoCopies), 5 + 16, 'its history is shared')
@@ -226,7 +227,7 @@ t.test('a presence carries the mode in every role, and a ballot', async (t) => {
 
 t.test('a ballot beyond 48 bits is left out', async (t) => {
   const { ballot: _, ...said } = voter(recovered())
-  const ballot = { highest: epochOf(2 ** 48), vote: epochOf(1) }
+  const ballot = { highest: epochOf(2 ** 48), vote: epochOf(1), witnessEpoch: 1 }
   t.strictSame(decodePresence(encodePresence({ ...said, ballot })), said)
 })
 

@@ -19,7 +19,6 @@ import { discountFormerLog, mayPeerBeFormer } from '../former-folders.js'
 import { hasPeerOtherHistory, isPeerUnrelated } from '../history-order.js'
 import { mayVote } from '../presence.js'
 import type {
-  Ballot,
   CoreConfig,
   Election,
   PairRecord,
@@ -27,19 +26,16 @@ import type {
   StartingState,
   State,
   TailState,
+  Voter,
 } from '../state.js'
 import { chain, fence, go, hasSteppedDown, recordOf, soloPrimary, stay } from '../transition.js'
+import { learnFolders } from './new-folders.js'
 import { prepareVote } from './new-witness.js'
 import { stepDownAndFence } from './primary.js'
 import { continueForce, settleSalvage, withoutForce } from './salvage.js'
 import { becomePrimary, decideFromPeer, firstEpoch, recovering, startAgain } from './starting.js'
 
 type Candidate = StartingState & { readonly stored: RecoveredState; readonly election: Election }
-
-/** A starting peer whose log can be compared. */
-interface Voter extends Ballot {
-  readonly log: RecoveredState
-}
 
 /** Call after every event of a member with two copies. */
 export function runElection(from: State, event: Event, config: CoreConfig): Transition<State> {
@@ -114,7 +110,9 @@ function campaign(state: Candidate, event: Event, config: CoreConfig): Transitio
   if (voter && isPreferred(stored, voter.log, config) && !isPeerUnrelated(state)) {
     const proposal = openProposal(state, voter, config)
     if (proposal && voter.vote === proposal && state.twoCopies?.vote === proposal)
-      return beginElected(state, recordOf(stored.history, proposal, config), undefined, config)
+      return chain(learnFolders(state, voter, proposal, config), (next) =>
+        beginElected(next, recordOf(stored.history, proposal, config), undefined, config),
+      )
     const isNeeded =
       lacksWitness(state) || election.tail === 'failed' || needsVote(state, config.self)
     if (!proposal && isDue && isNeeded)

@@ -3,7 +3,7 @@
  * former folder lacks (docs/PROTOCOL.md#former-folders). The primary decides, and each member adopts later values from the other.
  */
 
-import { type Incarnation, peerOf } from '../../util/branded.js'
+import { type Epoch, type Incarnation, peerOf } from '../../util/branded.js'
 import {
   areSameFolders,
   type FolderEpochs,
@@ -15,9 +15,18 @@ import {
 import { arbiterRecord, claim, mayClaim, readIfUnknown } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
-import { foldersOf, isNewFolder } from '../former-folders.js'
-import type { CoreConfig, LoadingState, PrimaryState, StandbyState, State } from '../state.js'
-import { go, nextOwnEpoch, recordOf, stay } from '../transition.js'
+import { foldersOf, isFormerRecord, isNewFolder } from '../former-folders.js'
+import type {
+  CoreConfig,
+  Joiner,
+  LoadingState,
+  PrimaryState,
+  StandbyState,
+  StartingState,
+  State,
+  Voter,
+} from '../state.js'
+import { chain, go, nextOwnEpoch, recordOf, stay } from '../transition.js'
 
 /** Call after every event. */
 export function noteFolders(state: State, config: CoreConfig): Transition<State> {
@@ -62,6 +71,33 @@ export function storeFolders<Of extends State>(state: Of, folders: FolderEpochs)
   return go(next, { type: 'store-folders', folders }, ...reread)
 }
 
+/**
+ * Call when a vote elects this member for `epoch`. Without its vote file, it would count any folder of the
+ * witness. If the voter does not know the present one either, that must be admitted as a new one.
+ */
+export function learnFolders(
+  state: StartingState,
+  { witnessEpoch, log }: Voter,
+  epoch: Epoch,
+  { self }: CoreConfig,
+): Transition<StartingState> {
+  const own = foldersOf(state)
+  if (state.twoCopies?.formerWitness === undefined || isWitnessKnown(own.witness))
+    return stay(state)
+  const witness = isWitnessKnown(witnessEpoch) ? witnessEpoch : epoch
+  // A hidden record cannot show at the next start that the voter's folder counts.
+  const folders = { ...own, [peerOf(self)]: own[peerOf(self)] || log.epoch, witness }
+  return chain(storeFolders(state, folders), (next) => {
+    const record = arbiterRecord(next)
+    return stay(record && isFormerRecord(next, record) ? { ...next, kept: undefined } : next)
+  })
+}
+
+/** False after the loss of a vote file, until the member has learned the value again. */
+function isWitnessKnown(folderEpoch: number): boolean {
+  return folderEpoch > lostFolderEpochs.witness
+}
+
 export function onFoldersStored(state: State, storedFolders: FolderEpochs): Transition<State> {
   const { twoCopies } = state
   return stay(twoCopies ? { ...state, twoCopies: { ...twoCopies, storedFolders } } : state)
@@ -75,9 +111,12 @@ function doBothKeepTwoCopies({ twoCopies, peer }: State): boolean {
  * Whether the disks of both members have what the primary knows. A joiner whose log is no earlier than
  * any folder needs no repair of a damaged vote file: if that can be read after all, it has the values.
  */
-function areFoldersStored(state: PrimaryState, logEpoch = 0): boolean {
+function areFoldersStored(
+  state: PrimaryState,
+  { logEpoch = 0, isFirstJoin }: Joiner = {},
+): boolean {
   const known = foldersOf(state)
-  const isUsual = logEpoch >= Math.max(...Object.values(known))
+  const isUsual = !isFirstJoin && logEpoch >= Math.max(...Object.values(known))
   const stored = [state.twoCopies?.storedFolders ?? noFolderEpochs, state.peer?.presence.folders]
   return stored.every(
     (each) => areSameFolders(each, known) || (isUsual && areSameFolders(each, lostFolderEpochs)),
@@ -92,11 +131,11 @@ export function admitFolder(
   config: CoreConfig,
 ): Transition<State> | undefined {
   if (!doBothKeepTwoCopies(state)) return undefined
-  const logEpoch = state.peer?.presence.logEpoch
+  const brought: Joiner = { ...state.peer?.presence }
   const folders = foldersOf(state)
-  if (logEpoch === undefined || folders[config.self] === 0) return stay(state)
-  if (!isNewFolder(logEpoch, folders[peerOf(config.self)]) || state.admitted === joiner)
-    return areFoldersStored(state, logEpoch) ? undefined : stay(state)
+  if (brought.logEpoch === undefined || folders[config.self] === 0) return stay(state)
+  if (!isNewFolder(brought, folders[peerOf(config.self)]) || state.admitted === joiner)
+    return areFoldersStored(state, brought) ? undefined : stay(state)
   if (!mayClaim(state, config)) return readIfUnknown(state)
   const record = recordOf(state.history, nextOwnEpoch(state, config), config)
   return claim(state, { type: 'go-solo', admits: joiner }, record, event)

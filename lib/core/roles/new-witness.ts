@@ -6,8 +6,10 @@
  * is elected only by a vote, and both members store that they have no witness before they vote.
  */
 
+import { areSameFolders, lostFolderEpochs } from '../../util/folder-epochs.js'
 import { arbiterRecord, isInSync, namesSelf } from '../claims.js'
 import type { Transition } from '../effect.js'
+import { foldersOf } from '../former-folders.js'
 import type { CoreConfig, State } from '../state.js'
 import { go, stay } from '../transition.js'
 
@@ -29,12 +31,17 @@ export function prepareVote(state: State): Transition<State> {
 /** Call after every event. */
 export function settleWitness(state: State, config: CoreConfig): Transition<State> {
   if (state.twoCopies?.formerWitness === undefined) return stay(state)
-  if (isInSync(state) || isRecorded(state, config) || isNewDisk(state)) {
+  if (hasPaired(state) || isRecorded(state, config) || isNewDisk(state)) {
     const { formerWitness: _, ...twoCopies } = state.twoCopies
     return go({ ...state, twoCopies }, { type: 'store-witness', isCurrent: true })
   }
   const isFollowing = state.role === 'loading' && state.phase === 'catching-up'
   return isFollowing || state.role === 'primary' ? leaveWitness(state) : stay(state)
+}
+
+/** A member with a damaged vote file may be in sync before a heartbeat has brought the folder epochs. */
+function hasPaired(state: State): boolean {
+  return isInSync(state) && !areSameFolders(foldersOf(state), lostFolderEpochs)
 }
 
 /** No tail continues an empty or restored log. */

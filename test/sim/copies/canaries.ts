@@ -195,7 +195,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
       const { peer, stored, highest, twoCopies } = state
       const isEmpty = peer?.presence.stored?.kind === 'empty' || peer?.presence.stored?.epoch === 1
       if (stored?.kind !== 'recovered' || !isEmpty) return state
-      const ballot = { highest, vote: twoCopies.vote }
+      const ballot = { highest, vote: twoCopies.vote, witnessEpoch: 0 }
       const presence = { ...peer.presence, ballot, stored: { ...stored, epoch: 1, frames: 0 } }
       return { ...state, peer: { ...peer, presence } }
     }),
@@ -205,7 +205,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     firstSeed: 162,
     ...inState((state) => {
       // The claim for a new folder would also stop a replaced primary.
-      if (state.logEpoch === 0) return { ...state, logEpoch: state.epoch }
+      if (state.logEpoch === 0) return { ...state, logEpoch: state.epoch, isFirstJoin: undefined }
       return state.stored?.kind === 'empty' && state.peer?.presence.role === 'primary'
         ? { ...state, stored: { kind: 'recovered', epoch: 0, frames: 0 } }
         : state
@@ -236,7 +236,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     ...inState((state) => {
       const { role, stored, kept, peer } = state
       // Its folder epoch would also keep it from confirming the primary.
-      if (state.logEpoch === 0) return { ...state, logEpoch: state.epoch }
+      if (state.logEpoch === 0) return { ...state, logEpoch: state.epoch, isFirstJoin: undefined }
       const isNew = role === 'starting' && (stored?.kind === 'empty' || stored?.isRestored)
       if (!isNew || typeof kept !== 'string' || peer?.presence.role !== 'primary') return state
       return { ...state, stored: { kind: 'recovered', epoch: 0, frames: 0 } }
@@ -287,6 +287,21 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
       if (state.role !== 'starting' || !formerWitness || folders?.a) return state
       return { ...state, twoCopies: { ...state.twoCopies, folders: { a: 1, b: 1, witness: 1 } } }
     }),
+  },
+  'lost-vote-file-trusts-witness': {
+    breaks: 'S2',
+    firstSeed: 8,
+    mode: 'copies',
+    wraps: {
+      step: (own) => (state, event, config) => {
+        const next = own(state, event, config)
+        const { twoCopies, role } = next.state
+        if (state.role !== 'starting' || role !== 'primary' || !twoCopies.formerWitness) return next
+        if (state.twoCopies.folders?.witness > 1) return next
+        const folders = { ...twoCopies.folders, witness: 0 }
+        return { ...next, state: { ...next.state, twoCopies: { ...twoCopies, folders } } }
+      },
+    },
   },
   'epochs-order-histories': {
     breaks: 'S2',

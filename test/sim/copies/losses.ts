@@ -130,6 +130,43 @@ export class Losses {
     await all.untilSound()
   }
 
+  /**
+   * The witness runs on its former folder while members that have lost their vote files elect a primary.
+   * The voter fails at once, and then meets the witness's later folder.
+   */
+  async electBesideFormerWitness(): Promise<void> {
+    const [world, dice, all] = [this.#world, this.#dice, this.#parties]
+    if (!(await all.untilSound())) return
+    this.#stop('witness')
+    const mountFormer = this.#unmount('witness')
+    this.#spoil('witness', 'wipe')
+    world.loseRecord()
+    if (!(await all.untilSound())) return
+    const { lastPrimary } = world
+    for (const each of parties) this.#stop(each)
+    const mountLater = this.#unmount('witness')
+    world.note('witness: mount the former folder')
+    mountFormer()
+    this.#check.onLoss()
+    for (const id of dice.oneOf([lastPrimary], [peerOf(lastPrimary)], ids)) this.#loseVoteFile(id)
+    const isWitnessLate = dice.oneOf(false, true)
+    if (!isWitnessLate) all.repair('witness')
+    world.start(...ids)
+    if (!(await world.until(() => world.pair.primary, 20_000, 0.05)))
+      return world.findings.report('S14', `nobody is elected: ${world.describe()}`)
+    const voter = peerOf(world.pair.primary.id)
+    if (dice.oneOf(false, false, true)) await world.run(dice.upTo(3, 30, 3_000))
+    this.#stop(voter)
+    all.repair('witness')
+    await all.serves(3, 3_000)
+    for (const each of parties) this.#stop(each)
+    world.note('witness: mount the later folder')
+    mountLater()
+    this.#check.onLoss()
+    all.hasLoss = true
+    await this.#tempt(voter, 'witness')
+  }
+
   #loseVoteFile(party): void {
     if (party === 'witness') return
     const { permits } = this.#world.disks[party]

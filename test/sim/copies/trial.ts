@@ -129,6 +129,8 @@ class Rounds {
       await this.#losses.putCopyBack()
     if (this.#isClean && [1, 2, 4].includes(world.settings.seed % 8)) await this.#losses.mountLate()
     if (this.#isClean && world.settings.seed % 8 === 6) await this.#losses.forceBehindEpochs()
+    if (this.#isClean && world.settings.seed % 8 === 0)
+      await this.#losses.electBesideFormerWitness()
     if (this.#isClean) await world.finish()
   }
 
