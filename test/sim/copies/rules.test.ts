@@ -354,6 +354,55 @@ t.test('a member without its vote file does not count a former folder', async (t
   await end()
 })
 
+for (const lost of [['a'], ids]) {
+  t.test(
+    `without the vote file of ${lost.join(' and ')}, a former witness takes no tail`,
+    async (t) => {
+      const { world, check, serves, end, of } = await open()
+      const { arbiter, tail } = world
+      const unmount = () => {
+        arbiter.setDown(true)
+        check.onLoss()
+        const steps = [tail.disk.snapshot(), arbiter.copy(), () => arbiter.setDown(false)]
+        return () => {
+          for (const step of steps) step()
+        }
+      }
+      const mountFormer = unmount()
+      tail.disk.wipe()
+      world.loseRecord()
+      arbiter.setDown(false)
+      assert.ok(await world.until(() => arbiter.record, 5_000))
+      for (const id of ids) world.kill(id)
+      const mountLater = unmount()
+      mountFormer()
+      for (const id of lost) world.disks[id].permits.wipe()
+      world.start(...ids)
+      assert.ok(await world.until(() => of('a').state.role === 'primary', 5_000, 0.05))
+      world.kill('b')
+      t.notOk(await serves(2_000))
+      world.kill('a')
+      unmount()
+      mountLater()
+      await end()
+    },
+  )
+}
+
+t.test('a voter without its vote file confirms its primary beside an empty witness', async (t) => {
+  const { world, check, serves, end } = await open()
+  for (const id of ids) world.kill(id)
+  check.onLoss()
+  world.arbiter.setDown(true)
+  world.tail.disk.wipe()
+  world.loseRecord()
+  world.arbiter.setDown(false)
+  world.disks.b.permits.wipe()
+  world.start(...ids)
+  t.ok(await serves())
+  await end()
+})
+
 for (const isWaived of [false, true]) {
   const how = isWaived ? 'with one copy' : 'from a backup'
   t.test(`after a force ${how}, both members continue without the witness`, async (t) => {
