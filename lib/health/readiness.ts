@@ -226,7 +226,7 @@ function waitReason({ record, kept, peer, isDamaged }: StartingState, peerId: Me
 }
 
 const newFolderReason =
-  'has a new or former storage folder, and cannot join while the witness is unreachable'
+  'has a new or former storage folder, or no vote file, and cannot join while the witness is unreachable'
 
 /** Whether `joiner`, this member or its peer, needs a new folder epoch. */
 function awaitsWitness(state: State, joiner: MemberId): boolean {
@@ -260,7 +260,7 @@ export function coldStartReason(
   const rivalry = otherHistoryReason(state, self)
   if (rivalry) return `${subject} ${has}, but ${rivalry}`
   if (theirs?.role === 'starting' && mayPeerBeFormer(state, self))
-    return `${subject} ${has}, but without its vote file it cannot tell whether ${other} has later calls in another folder; start the witness with the folder that it last had, or stop ${other} and force ${subject}`
+    return `${subject} ${has}, but without its vote file it cannot tell whether ${other} has later calls in another folder; start ${other} and the witness with the folders that they last had, or stop ${other} and force ${subject}, which gives up such calls`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
   const mayVote = theirs?.ballot && !('hasGivenWay' in (theirs.stored ?? {}))
   if (needsVote(state, self) && !isPeerActive && !mayVote)

@@ -170,7 +170,7 @@ function refusalReason<State>({ state, coreConfig, arbitration }: Host<State>): 
   if (state.role === 'starting' && hasPeerOtherHistory(state))
     return 'its peer has another history, which may be the later one; to give that up, stop the peer first'
   if (state.role === 'starting' && mayPeerBeFormer(state, coreConfig.self))
-    return "its peer may still continue with the witness's last folder; if that is lost, stop the peer first"
+    return 'its peer or the witness may have later calls in another folder; start both with the folders that they last had, or stop the peer first to give up such calls'
   const isWinning = state.role === 'starting' && compareStored(state, coreConfig) === 'wins'
   if (isWinning && (state.twoCopies || state.peer?.presence.hasTwoCopies))
     return 'its peer may still continue with the witness; start the witness, or stop the peer first'

@@ -261,7 +261,7 @@ t.test('without its vote file, a member counts no peer that may be a former one'
   const waiting = candidate({ twoCopies: lost, peer: earlier, ...unread })
   t.match(
     coldStartReason(waiting, 'a'),
-    /without its vote file .* stop member b and force member a/,
+    /without its vote file .* start member b and the witness .* force member a, which gives up such calls/,
   )
   t.notMatch(coldStartReason({ ...waiting, stored: empty }, 'a'), /vote file/)
   t.ok(proposes(99, {}), 'the record has the folder epoch')
@@ -281,12 +281,17 @@ t.test('an election gives a member without its vote file the folder epochs', asy
     const { role, twoCopies, kept } = decide(from, idle, a).state
     return [role, twoCopies.folders.b, twoCopies.folders.witness, kept !== undefined]
   }
+  const unread = { kept: undefined }
+  const oneCopy = (epoch) => ({ kept: { ...formerRecord, epoch, folders: undefined } })
   for (const own of [{}, knowing(lostFolderEpochs)]) {
-    t.strictSame(elected(own, baseEpoch), ['primary', baseEpoch, baseEpoch, true])
-    t.strictSame(elected(own, 102), ['primary', baseEpoch, 102, false], 'a former record')
-    t.strictSame(elected(own, 102, { kept: undefined }), ['primary', baseEpoch, 102, false])
+    t.strictSame(elected(own, baseEpoch), ['primary', 1, baseEpoch, true])
+    t.strictSame(elected(own, 102), ['primary', 1, 102, false], 'a former record')
+    t.strictSame(elected(own, 102, unread), ['primary', 0, 102, false])
     for (const unknown of [0, 1])
-      t.strictSame(elected(own, unknown), ['primary', baseEpoch, vote, false], 'nobody knows')
+      t.strictSame(elected(own, unknown), ['primary', 1, 2_001, false], 'nobody knows')
+    t.strictSame(elected(own, 0, unread), ['primary', baseEpoch, 2_001, false])
+    t.strictSame(elected(own, 0, oneCopy(baseEpoch)), ['primary', 0, baseEpoch, true], 'turned on')
+    t.strictSame(elected(own, 0, oneCopy(99)), ['primary', baseEpoch, 2_001, false])
   }
   t.strictSame(elected(twoCopies, 102), ['primary', 1, baseEpoch, true], 'it has its file')
 })

@@ -21,12 +21,16 @@ import type {
   Joiner,
   LoadingState,
   PrimaryState,
+  RecoveredState,
   StandbyState,
   StartingState,
   State,
   Voter,
 } from '../state.js'
 import { chain, go, nextOwnEpoch, recordOf, stay } from '../transition.js'
+
+/** Each replacement of the witness's folder puts its epoch one further above that of the logs. */
+const maxWitnessLead = 1_000
 
 /** Call after every event. */
 export function noteFolders(state: State, config: CoreConfig): Transition<State> {
@@ -76,21 +80,25 @@ export function storeFolders<Of extends State>(state: Of, folders: FolderEpochs)
  * witness. If the voter does not know the present one either, that must be admitted as a new one.
  */
 export function learnFolders(
-  state: StartingState,
+  state: StartingState & { readonly stored: RecoveredState },
   { witnessEpoch, log }: Voter,
   epoch: Epoch,
   { self }: CoreConfig,
 ): Transition<StartingState> {
-  const own = foldersOf(state)
-  if (state.twoCopies?.formerWitness === undefined || isWitnessKnown(own.witness))
+  const [{ twoCopies, stored }, own, record] = [state, foldersOf(state), arbiterRecord(state)]
+  if (twoCopies?.formerWitness === undefined || isWitnessKnown(own.witness)) return stay(state)
+  const recorded = record?.history === stored.history ? record : undefined
+  const isKnown = isWitnessKnown(witnessEpoch)
+  // The option is being turned on, so no file was lost.
+  if (!isKnown && recorded && !recorded.folders && recorded.epoch >= stored.epoch)
     return stay(state)
-  const witness = isWitnessKnown(witnessEpoch) ? witnessEpoch : epoch
-  // A hidden record cannot show at the next start that the voter's folder counts.
-  const folders = { ...own, [peerOf(self)]: own[peerOf(self)] || log.epoch, witness }
-  return chain(storeFolders(state, folders), (next) => {
-    const record = arbiterRecord(next)
-    return stay(record && isFormerRecord(next, record) ? { ...next, kept: undefined } : next)
-  })
+  // The next start must count the voter's folder without the record, which may be hidden then.
+  const peer = peerOf(self)
+  const voter = own[peer] || recorded?.folders?.[peer] || (isKnown ? 0 : log.epoch)
+  const witness = isKnown ? witnessEpoch : epoch + maxWitnessLead
+  return chain(storeFolders(state, { ...own, [peer]: voter, witness }), (next) =>
+    stay(record && isFormerRecord(next, record) ? { ...next, kept: undefined } : next),
+  )
 }
 
 /** False after the loss of a vote file, until the member has learned the value again. */

@@ -389,6 +389,27 @@ for (const lost of [['a'], ids]) {
   )
 }
 
+t.test('a voter that loses an unsynced epoch is no former folder', async (t) => {
+  const { world, check, serves, end, of } = await open()
+  const { epoch } = of('b').state
+  world.kill('a')
+  assert.ok(await world.until(() => of('b').state.epoch > epoch, 3_000, 0.02))
+  await world.run(1)
+  world.kill('b')
+  world.start('a')
+  assert.ok(await serves())
+  world.kill('a')
+  check.onLoss()
+  world.disks.a.permits.wipe()
+  const { folders } = world.arbiter.record
+  world.start(...ids)
+  assert.ok(await world.until(() => of('a').state.role === 'primary', 5_000, 0.05))
+  world.cutPower('b')
+  assert.ok(await serves())
+  t.equal(world.arbiter.record.folders.b, folders.b)
+  await end()
+})
+
 t.test('a voter without its vote file confirms its primary beside an empty witness', async (t) => {
   const { world, check, serves, end } = await open()
   for (const id of ids) world.kill(id)
