@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { needsVote } from '#lib/core/cold-start.js'
-import { isFormerRecord } from '#lib/core/former-folders.js'
+import { isFormerRecord, isNewFolder } from '#lib/core/former-folders.js'
 import { presenceOf } from '#lib/core/presence.js'
 import { coldStartReason } from '#lib/health/readiness.js'
 import { epochOf } from '#lib/util/branded.js'
@@ -105,6 +105,7 @@ t.test('a joiner without a vote file is a new folder, but can confirm its primar
   const said = presenceOf(core.state, b)
   t.match(said, { logEpoch: baseEpoch, isFirstJoin: true })
   t.strictSame(decodePresence(encodePresence(said)), said)
+  t.notOk(isNewFolder(followingPresence({ role: 'loading' }), 0), 'a joiner with one copy')
   const first = joiner({ isFirstJoin: true, repairNonce: 9 })
   t.match(actions(solo(first), asking), [{ type: 'claim' }])
   const repair = { nonce: 9, found: undefined, epoch: baseEpoch }

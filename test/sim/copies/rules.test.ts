@@ -389,6 +389,24 @@ for (const lost of [['a'], ids]) {
   )
 }
 
+t.test('a joiner with one copy confirms no primary, which continues after a restart', async (t) => {
+  const { world, check, serves, end } = await open()
+  world.kill('b')
+  assert.ok(await serves())
+  check.onLoss()
+  world.arbiter.setDown(true)
+  world.tail.disk.wipe()
+  world.loseRecord()
+  world.arbiter.setDown(false)
+  world.copies.b = 1
+  world.start('b')
+  t.notOk(await serves(2_000))
+  world.kill('a')
+  world.start('a')
+  t.ok(await serves())
+  await end()
+})
+
 t.test('a voter that loses an unsynced epoch is no former folder', async (t) => {
   const { world, check, serves, end, of } = await open()
   const { epoch } = of('b').state
