@@ -239,7 +239,7 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   },
   'stream-predecessor-ignored': {
     breaks: 'S2',
-    firstSeed: 3,
+    firstSeed: 38,
     wraps: { server: predecessorIgnored },
   },
   'message-ids-not-in-snapshot': {
@@ -291,7 +291,7 @@ export const storageCanaries: Readonly<Record<string, Canary>> = {
   },
   'outbox-leaks': { breaks: 'S8', plant: leakOutbox },
   'hung-joiner-kept': { breaks: 'S9', wraps: canaries['hung-joiner-kept']() },
-  'crash-loop-awaited': { breaks: 'S9', wraps: { step: crashLoopAwaited } },
+  'crash-loop-awaited': { breaks: 'S9', firstSeed: 181, wraps: { step: crashLoopAwaited } },
   'consent-ignored': { breaks: 'S9', firstSeed: 27, wraps: withoutHeard('consent') },
   'step-down-despite-permit': {
     breaks: 'S2',
