@@ -7,6 +7,7 @@ import type { Event } from './event.js'
 import { foldersOf, joinerOf } from './former-folders.js'
 import type {
   CoreConfig,
+  LoadingState,
   Presence,
   RecoveredState,
   StandbyState,
@@ -132,7 +133,16 @@ function quorumPresence(state: State, config: CoreConfig): Partial<Presence> {
     ...(partner && config.permitKind && { honoursPermit: true }),
     ...(repairNonce && { repairNonce }),
     ...('consent' in state && { consent: state.consent }),
+    ...(state.role === 'loading' && echoForTwoCopies(state)),
   }
+}
+
+/** A joiner with one copy confirms a primary with two. That needs its log's epoch, which travels with `folders`. */
+function echoForTwoCopies(state: LoadingState): Partial<Presence> {
+  const { logEpoch, epoch } = state
+  if (logEpoch === undefined || logEpoch > epoch) return {}
+  const repairNonce = echoOfFollower(state)
+  return repairNonce ? { repairNonce, folders: noFolderEpochs, logEpoch } : {}
 }
 
 /** The claim permit keeps a peer with one copy from continuing on a mere step-down. */

@@ -82,7 +82,7 @@ export interface Ballot {
   readonly witnessEpoch: number
 }
 
-/** What a loading member with two copies has brought. Its heartbeats have this together with `folders`. */
+/** What a loading member has brought, if either member has two copies. Its heartbeats have this together with `folders`. */
 export interface Joiner {
   /** The last epoch of its log, or 0 if that must not count. */
   readonly logEpoch?: number

@@ -130,7 +130,14 @@ export function primaryPeer(state: State, config: CoreConfig): PeerView | undefi
   if (settings !== config.settings || history === undefined) return undefined
   // Its heartbeat thread has stepped down, and its event loop has not noticed yet.
   if (renounced >= epoch || willPeerGiveWay(state)) return undefined
-  return state.twoCopies && peer.presence.hasTwoCopies && !mayFollow(state, peer) ? undefined : peer
+  if (!peer.presence.hasTwoCopies) return peer
+  return (state.twoCopies ? mayFollow(state, peer) : !hasReplaced(state, peer)) ? peer : undefined
+}
+
+/** The member may have had two copies before its restart. The primary steps down when it sees that log. */
+function hasReplaced(state: State, { presence: { epoch, history } }: PeerView): boolean {
+  const stored = state.role === 'starting' ? state.stored : undefined
+  return stored?.kind === 'recovered' && stored.history === history && stored.epoch > epoch
 }
 
 /**
@@ -184,7 +191,7 @@ export function loadFrom(
       state.role === 'fenced' ||
       state.role === 'primary' ||
       (state.role === 'loading' && state.hasState),
-    ...(state.twoCopies && joinerOf(state)),
+    ...((state.twoCopies || peer.presence.hasTwoCopies) && joinerOf(state)),
     ...('isDisplaced' in state && isClosing(peer.presence) && { isDisplaced: true }),
     renounced,
     failures: 0,

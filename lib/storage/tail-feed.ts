@@ -239,7 +239,7 @@ export class TailFeed {
 const hasFrames = ({ base, end }: TailReply) => end.frames > base.frames
 
 const notRecorded =
-  "the witness's record does not name this member as primary in this epoch, and a lost record is restored only when the peer joins with its own log and two copies"
+  "the witness's record does not name this member as primary in this epoch, and a lost record is restored only when the peer joins with its own log"
 
 function requestFor(
   epoch: number,

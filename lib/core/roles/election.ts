@@ -40,7 +40,10 @@ type Candidate = StartingState & { readonly stored: RecoveredState; readonly ele
 /** Call after every event of a member with two copies. */
 export function runElection(from: State, event: Event, config: CoreConfig): Transition<State> {
   const state = discountFormerLog(from, config)
-  const settled = chain(settleSalvage(state, awaitsTail(state)), (next) => leaveEpoch(next, config))
+  // Without the witness, only a vote can end an epoch in which both were in sync.
+  const settled = chain(settleSalvage(state, awaitsTail(state)), (next) =>
+    lacksWitness(next) && next.peer?.presence.hasTwoCopies ? leaveEpoch(next, config) : stay(next),
+  )
   const left = chain(settled, (next) =>
     next.role === 'fenced' && !next.isHalted && !next.isForced
       ? startAgain(next, event, config)
@@ -53,13 +56,13 @@ export function runElection(from: State, event: Event, config: CoreConfig): Tran
   })
 }
 
-/** Without the witness, only a vote can end an epoch in which both were in sync. */
-function leaveEpoch(state: State, config: CoreConfig): Transition<State> {
+/** A member in sync steps down if its running peer has left their epoch, so that both compare their disks. */
+export function leaveEpoch(state: State, config: CoreConfig): Transition<State> {
   const { peer } = state
-  if (!isInSync(state) || !lacksWitness(state) || peer?.condition !== 'alive') return stay(state)
+  if (!isInSync(state) || peer?.condition !== 'alive') return stay(state)
   const { presence, hungIn } = peer
   const hasLeft = presence.role === 'starting' || hasSteppedDown(presence, state.epoch)
-  if (!hasLeft || !presence.hasTwoCopies || hungIn !== undefined) return stay(state)
+  if (!hasLeft || hungIn !== undefined) return stay(state)
   if (presence.role === 'stopped' || partnerOf(state)) return stay(state)
   if (state.role === 'primary') return stepDownAndFence(state, config, 'peer-lost')
   return chain(go(state, { type: 'stop-acknowledging' }), (next) =>

@@ -4,10 +4,14 @@
  * The lost record may have made the standby primary. A paired primary therefore first needs a
  * heartbeat from after the loss, in which the standby is still in sync and has no claim pending. The
  * standby must have lost the record too: otherwise two arbiters could each hold one.
+ *
+ * If only one member has two copies, neither a vote nor a consent can replace the record. Two members that
+ * are no longer partners then compare their disks, and the winner restores it.
  */
 
 import { epochOf } from '../../util/branded.js'
 import { claim, isSuperseded, needsSecondDisk, partnerOf, withLostRecord } from '../claims.js'
+import { compareStored, isOwnLog, mayKeepTwoCopies } from '../cold-start.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { foldersOf } from '../former-folders.js'
@@ -22,28 +26,62 @@ import type {
   StartingState,
   State,
 } from '../state.js'
-import { nextOwnEpoch, recordOf, stay } from '../transition.js'
+import { chain, nextOwnEpoch, recordOf, stay } from '../transition.js'
+import { leaveEpoch } from './election.js'
 import { admitWitnessFolder, mayPeerVouch } from './new-folders.js'
 import { pairedRecord } from './pairing.js'
 import { decideFromPeer } from './starting.js'
 
+type RecordLost = Extract<Event, { type: 'record-lost' }>
+
+/** The event repeats for as long as the record is lost. */
 export function onRecordLost(
   state: State,
-  event: Extract<Event, { type: 'record-lost' }>,
+  event: RecordLost,
   config: CoreConfig,
 ): Transition<State> {
-  const { found, newest } = event
   if (state.claim !== undefined) return stay(state)
+  return chain(noteLoss(state, event, config), (next) => {
+    if (!mustCompareDisks(next, config)) return stay(next)
+    return next.role === 'starting'
+      ? restoreAsWinner(next, event, config)
+      : leaveEpoch(next, config)
+  })
+}
+
+function noteLoss(state: State, event: RecordLost, config: CoreConfig): Transition<State> {
+  const { found, newest } = event
   if (state.role === 'starting')
     return doWithoutRecord(state.twoCopies ? withLostRecord(state, newest) : state, event, config)
   // A standby that is superseded must not forget that.
-  const isFollower = state.role === 'standby' || (state.role === 'loading' && state.twoCopies)
+  const isFollower =
+    state.role === 'standby' || (state.role === 'loading' && mayKeepTwoCopies(state))
   if (isFollower && !isSuperseded(state, config)) return stay({ ...state, kept: 'lost' })
   if (state.role !== 'primary') return stay(state)
   if (isSuperseded({ ...state, kept: newest }, config)) return stay(state)
   const lost = { found, epoch: newest.epoch }
   const needsEcho = state.mode === 'paired' || needsSecondDisk(state)
   return needsEcho ? beginRepair(state, lost, event) : restoreAlone(state, lost, event, config)
+}
+
+/** Whether only one member has two copies, and the peer's disk can show what the record had. */
+function mustCompareDisks({ twoCopies, peer }: State, { settings }: CoreConfig): boolean {
+  if (peer?.condition !== 'alive' || peer.presence.settings !== settings) return false
+  const { hasTwoCopies = false, stored } = peer.presence
+  return hasTwoCopies !== (twoCopies !== undefined) && (stored === undefined || isOwnLog(stored))
+}
+
+/** Claims what a restarted member would claim from an empty witness, unless the lost record refutes that. */
+function restoreAsWinner(
+  state: StartingState,
+  event: RecordLost,
+  config: CoreConfig,
+): Transition<State> {
+  const { found, newest } = event
+  if (compareStored({ ...state, kept: newest }, config) !== 'wins') return stay(state)
+  const highest = epochOf(Math.max(state.highest, newest.epoch))
+  const due = decideFromPeer({ ...state, highest, kept: 'nothing' }, event, config).state.claim
+  return due ? replace(state, { ...due, found }, event) : stay(state)
 }
 
 type Lost = Omit<Repair, 'nonce'>
@@ -113,15 +151,15 @@ function repairUnpaired(
 }
 
 /** No other claim may be based on `found`, so it does not become the known record. */
-function replace(
-  state: PrimaryState,
+function replace<Of extends State>(
+  state: Of,
   {
     found,
     record,
     purpose,
   }: { found: ArbiterRecord | undefined; record: PairRecord; purpose: Claim['purpose'] },
   event: Event,
-): Transition<PrimaryState> {
-  const next = claim<PrimaryState>({ ...state, kept: found ?? 'nothing' }, purpose, record, event)
+): Transition<Of> {
+  const next = claim<Of>({ ...state, kept: found ?? 'nothing' }, purpose, record, event)
   return { ...next, state: { ...next.state, kept: state.kept } }
 }
