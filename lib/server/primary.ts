@@ -68,6 +68,8 @@ export class Primary<State> {
   #acked = 0
   /** That follower acknowledges only what its disk has, and votes. */
   #hasFollowerTwoCopies = false
+  /** That follower is in sync. Only a new epoch ends that. */
+  isPaired = false
   #outbound: OutboundStream | undefined
   /** The outputs delivered since the last progress report. */
   #notices: SentNotice[] = []
@@ -220,7 +222,8 @@ export class Primary<State> {
     this.#hasFollowerTwoCopies = false
     this.#gathering.isCrowded = false
     this.#lastNumbered = this.#replica.frameNo
-    this.delivery.isBoundByNotices = mode === 'paired'
+    this.isPaired = mode === 'paired'
+    this.delivery.isBoundByNotices = this.isPaired
     const { inFlight } = this.#agreed.current
     this.delivery.inFlight = Math.min(inFlight, this.#replica.limits.inFlight ?? inFlight)
     this.#replica.results.recordsAll = false

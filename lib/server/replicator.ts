@@ -173,6 +173,7 @@ export class Replicator<State> implements ReplicatorPort {
 
   sendInSync(epoch: Epoch): void {
     this.#context.soloLog.markReplicated()
+    this.#primary.isPaired = true
     this.#primary.outbound?.sendInSync(epoch)
   }
 

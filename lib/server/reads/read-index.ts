@@ -49,7 +49,13 @@ export class ReadIndex<State> {
 
   /** A solo primary has no peer that could take over, except with the witness's tail. */
   get needsPeer(): boolean {
-    return !this.#primary.isActive || !this.#primary.isSolo
+    const { isActive, isSolo, isPaired, usesFollowerDisk } = this.#primary
+    // A joiner with one copy follows even a primary that it has replaced from another folder.
+    return !isActive || (!isSolo && (isPaired || usesFollowerDisk || !this.#mayBeReplaced))
+  }
+
+  get #mayBeReplaced(): boolean {
+    return Number.isFinite(this.#context.durability.secondCopy?.frameNo)
   }
 
   /** Since when the primary has waited for its follower. */
@@ -60,9 +66,8 @@ export class ReadIndex<State> {
 
   /** Begins a round in `epoch`, or continues the open one. Returns true once that has succeeded. */
   confirm(epoch: Epoch): boolean {
-    const { peer, options, replica, durability } = this.#context
-    const { secondCopy } = durability
-    if (this.needsPeer || (secondCopy && Number.isFinite(secondCopy.frameNo))) {
+    const { peer, options, replica } = this.#context
+    if (this.needsPeer || this.#mayBeReplaced) {
       this.#round ??= {
         ask: ++this.#lastAsk,
         since: options.clock.now(),

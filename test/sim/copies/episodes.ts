@@ -165,38 +165,6 @@ export class Episodes {
     await this.#parties.untilSound()
   }
 
-  /** One member restarts without the option, and either may be lost after switchovers that are cancelled or not. */
-  async mixSettings(): Promise<void> {
-    const [world, dice, parties] = [this.#world, this.#dice, this.#parties]
-    const id = peerOf(world.lastPrimary)
-    world.syncs[id] = dice.oneOf('interval', 'interval', 'always')
-    if (!(await this.#restartWith(id, 1))) return
-    for (let left = dice.oneOf(1, 2, 3); left > 0; left -= 1) {
-      if (dice.oneOf(false, false, true)) {
-        world.switchover(2_000)
-        await world.run(500)
-      }
-      if (!(await parties.untilSound())) return
-      await cancelSwitchover(world)
-      await world.run(dice.upTo(3, 15, 1_500))
-      const lost = dice.oneOf(world.lastPrimary, world.lastPrimary, peerOf(world.lastPrimary))
-      if (dice.oneOf(false, true)) world.kill(lost)
-      else world.cutPower(lost)
-      await world.run(20)
-      if (!(await parties.serves(12, 20_000)))
-        return world.findings.report('S14', `nobody serves without ${lost}: ${world.describe()}`)
-      if (!(await parties.untilSound())) return
-    }
-    await this.#restartWith(id, 2)
-  }
-
-  async #restartWith(id, copies: number): Promise<boolean> {
-    this.#world.note(`${id}: copies ${copies}`)
-    await this.#world.close(id)
-    this.#world.copies[id] = copies
-    return await this.#parties.untilSound()
-  }
-
   /** Resolves with a former primary that is down, and has frames that no other disk has. */
   async #leaveUncommitted() {
     const [world, dice] = [this.#world, this.#dice]

@@ -18,6 +18,7 @@ import { ids, type Outcome, World } from '../world.js'
 import { TwoCopiesCheck } from './check.js'
 import { cancelSwitchover, Episodes } from './episodes.js'
 import { Losses } from './losses.js'
+import { MixedSettings } from './mixed.js'
 import { Moves } from './moves.js'
 import { Parties, parties } from './parties.js'
 
@@ -81,6 +82,7 @@ class Rounds {
   readonly #parties: Parties
   readonly #episodes: Episodes
   readonly #losses: Losses
+  readonly #mixed: MixedSettings
   readonly #moves: Moves
   readonly #deployments: Deployments
   readonly #faults: Faults
@@ -91,6 +93,7 @@ class Rounds {
     this.#parties = new Parties(world, dice, check)
     this.#episodes = new Episodes(world, dice, check, this.#parties)
     this.#losses = new Losses(world, dice, check, this.#parties)
+    this.#mixed = new MixedSettings(world, dice, check, this.#parties)
     this.#moves = new Moves(world, dice, check, this.#parties)
     this.#faults = new Faults(world, dice)
     this.#deployments = new Deployments(world, dice, this.#faults)
@@ -121,7 +124,7 @@ class Rounds {
       if (dice.oneOf(false, false, false, true) && this.#isClean) await all.untilSound()
     }
     if (this.#isClean) await all.untilSound()
-    if (this.#isClean && world.settings.seed % 4 === 1) await this.#episodes.mixSettings()
+    if (this.#isClean && world.settings.seed % 4 === 1) await this.#mixed.failOver()
     if (this.#isClean && world.settings.seed % 4 === 2) await this.#moves.run()
     if (this.#isClean && [3, 4].includes(world.settings.seed % 8))
       await this.#losses.replaceDisk(this.#episodes)
@@ -131,6 +134,8 @@ class Rounds {
     if (this.#isClean && world.settings.seed % 8 === 6) await this.#losses.forceBehindEpochs()
     if (this.#isClean && world.settings.seed % 8 === 0)
       await this.#losses.electBesideFormerWitness()
+    if (this.#isClean && [3, 5].includes(world.settings.seed % 8))
+      await this.#mixed.loseRecord(this.#episodes)
     if (this.#isClean) await world.finish()
   }
 

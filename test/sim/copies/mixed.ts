@@ -1,0 +1,102 @@
+/** Faults while only one member has `storage.copies: 2`. */
+
+import { peerOf } from '#lib/util/branded.js'
+import type { Dice } from '../storage/dice.js'
+import { ids, type World } from '../world.js'
+import type { TwoCopiesCheck } from './check.js'
+import { cancelSwitchover, type Episodes } from './episodes.js'
+import type { Parties } from './parties.js'
+
+export class MixedSettings {
+  readonly #world: World
+  readonly #dice: Dice
+  readonly #check: TwoCopiesCheck
+  readonly #parties: Parties
+
+  constructor(world: World, dice: Dice, check: TwoCopiesCheck, parties: Parties) {
+    this.#world = world
+    this.#dice = dice
+    this.#check = check
+    this.#parties = parties
+  }
+
+  /** One member restarts without the option, and either may be lost after switchovers that are cancelled or not. */
+  async failOver(): Promise<void> {
+    const [world, dice, parties] = [this.#world, this.#dice, this.#parties]
+    const id = peerOf(world.lastPrimary)
+    world.syncs[id] = dice.oneOf('interval', 'interval', 'always')
+    if (!(await this.#restartWith(id, 1))) return
+    for (let left = dice.oneOf(1, 2, 3); left > 0; left -= 1) {
+      if (dice.oneOf(false, false, true)) {
+        world.switchover(2_000)
+        await world.run(500)
+      }
+      if (!(await parties.untilSound())) return
+      await cancelSwitchover(world)
+      await world.run(dice.upTo(3, 15, 1_500))
+      const lost = dice.oneOf(world.lastPrimary, world.lastPrimary, peerOf(world.lastPrimary))
+      if (dice.oneOf(false, true)) world.kill(lost)
+      else world.cutPower(lost)
+      await world.run(20)
+      if (!(await parties.serves(12, 20_000)))
+        return world.findings.report('S14', `nobody serves without ${lost}: ${world.describe()}`)
+      if (!(await parties.untilSound())) return
+    }
+    await this.#restartWith(id, 2)
+  }
+
+  /**
+   * The witness loses its record while the members are not partners, and one of them runs or returns without
+   * the option. They must pair again, but not while the volume of the member that was away is missing too.
+   */
+  async loseRecord(episodes: Episodes): Promise<void> {
+    const [world, dice, parties] = [this.#world, this.#dice, this.#parties]
+    const left = dice.oneOf('solo', 'in sync', 'in sync', 'replaced')
+    const isMixedFirst = left !== 'replaced' && dice.oneOf(false, true)
+    const oneCopy = isMixedFirst ? dice.oneOf(...ids) : undefined
+    if (oneCopy) world.syncs[oneCopy] = 'always'
+    if (!(await (oneCopy ? this.#restartWith(oneCopy, 1) : parties.untilSound()))) return
+    if (dice.oneOf(false, true)) world.switchover(2_000)
+    await world.run(500)
+    if (left === 'replaced' && !(await episodes.isolateSolo(false))) return
+    const away = left === 'replaced' ? world.lastPrimary : dice.oneOf(...ids)
+    const isCut = isMixedFirst && dice.oneOf(false, false, true)
+    world.note(`${away} leaves a peer that is ${left}`)
+    if (left === 'in sync') world.arbiter.setDown(true)
+    if (isCut) {
+      world.partition()
+      world.arbiter.cut(away, true)
+    } else world.kill(away)
+    await world.run(dice.upTo(20, 1_500))
+    world.arbiter.setDown(true)
+    parties.hasLoss = true
+    this.#check.onLoss()
+    world.tail.disk.wipe()
+    world.loseRecord()
+    if (!isMixedFirst) [world.copies[away], world.syncs[away]] = [1, 'always']
+    if (left === 'replaced' && dice.oneOf(false, true)) await this.#startUnmounted(away)
+    parties.repair(dice.oneOf('witness', away))
+    await world.run(dice.upTo(3, 300, 3_000))
+    if (dice.oneOf(false, false, true)) await parties.mayhem()
+    if (await parties.untilSound()) await this.#restartWith(oneCopy ?? away, 2)
+  }
+
+  async #startUnmounted(id): Promise<void> {
+    const world = this.#world
+    const mount = world.disks[id].snapshot()
+    world.note(`${id}: unmount the disk`)
+    world.disks[id].wipe()
+    for (const party of [id, 'witness']) this.#parties.repair(party)
+    world.reconnect()
+    await world.run(3_500)
+    world.kill(id)
+    mount()
+  }
+
+  async #restartWith(id, copies: number): Promise<boolean> {
+    this.#world.note(`${id}: copies ${copies}`)
+    await this.#world.close(id)
+    this.#world.copies[id] = copies
+    return await this.#parties.untilSound()
+  }
+}
