@@ -303,6 +303,15 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
       },
     },
   },
+  'empty-joiner-confirms': {
+    breaks: 'S2',
+    mode: 'copies',
+    wraps: changing((event) =>
+      event.type === 'heard' && !event.presence.hasTwoCopies
+        ? { ...event, presence: { ...event.presence, logEpoch: undefined } }
+        : event,
+    ),
+  },
   'epochs-order-histories': {
     breaks: 'S2',
     firstSeed: 6,

@@ -1,0 +1,123 @@
+/** A lost record while only one member has two copies (docs/PROTOCOL.md#restoring-a-lost-record). */
+
+import t from 'tap'
+import { presenceOf } from '#lib/core/presence.js'
+import { primaryPeer } from '#lib/core/transition.js'
+import { epochOf } from '#lib/util/branded.js'
+import { positionId } from '#lib/util/claim-id.js'
+import { noFolderEpochs } from '#lib/util/folder-epochs.js'
+import {
+  Core,
+  empty,
+  otherHistory,
+  recovered,
+  recovering,
+  reporting,
+  withStorage,
+} from './disks.js'
+import {
+  baseEpoch,
+  decide,
+  followingPresence,
+  heard,
+  history,
+  loading,
+  peer,
+  primary,
+  primaryPresence,
+  standby,
+  starting,
+} from './states.js'
+import { a, b, bothRecord, candidate, formerRecord, ownRecord, twoCopies } from './two-copies.js'
+
+const [plainA, plainB] = ['a', 'b'].map((id) => withStorage(id, { hasArbiter: true }))
+const lost = (newest, found = undefined) => ({ type: 'record-lost', found, newest }) as const
+const leader = (over = {}) =>
+  primaryPresence({ mode: 'solo', inSync: undefined, hasTwoCopies: true, ...over })
+const repairNonce = 9
+
+t.test('a joiner with one copy echoes the nonce with the epoch of its log', async (t) => {
+  const joined = (stored, said = leader({ repairNonce })) => {
+    const core = new Core(plainB, starting({ stored, kept: ownRecord })).apply(heard(said))
+    t.equal(presenceOf(core.state, plainB).repairNonce, undefined, 'not while it has the record')
+    return presenceOf(core.apply(lost(ownRecord)).state, plainB)
+  }
+  t.has(joined(recovered()), { repairNonce, folders: noFolderEpochs, logEpoch: baseEpoch })
+  t.has(joined(empty), { repairNonce, logEpoch: 0 })
+  const later = recovered({ epoch: epochOf(102), history: otherHistory })
+  t.equal(joined(later).repairNonce, undefined, 'a later log of another history')
+  const oneCopy = leader({ repairNonce, hasTwoCopies: undefined })
+  t.equal(joined(recovered(), oneCopy).repairNonce, undefined, 'a primary with one copy')
+  t.equal(presenceOf(loading({ kept: 'lost' }), plainB).folders, undefined)
+})
+
+t.test('a solo primary restores the record after that echo, unless the log is empty', async (t) => {
+  const claimAfter = (logEpoch) => {
+    const core = new Core(a, primary({ twoCopies, kept: ownRecord })).apply(lost(ownRecord))
+    const echo = { repairNonce: core.state.repair.nonce, folders: noFolderEpochs, logEpoch }
+    return core.apply(heard(followingPresence({ role: 'loading', ...echo }))).last('claim')
+  }
+  t.match(claimAfter(baseEpoch), { expected: undefined, next: { epoch: 103, history } })
+  t.equal(claimAfter(0), undefined)
+})
+
+t.test(
+  'a member with one copy follows no primary with two that its log has replaced',
+  async (t) => {
+    const follows = (stored, said = leader()) =>
+      primaryPeer(starting({ stored, peer: peer(said) }), plainB) !== undefined
+    const epoch = epochOf(102)
+    t.notOk(follows(recovered({ epoch })))
+    t.ok(follows(recovered()))
+    t.ok(follows(recovered({ epoch, history: otherHistory })))
+    t.ok(follows(recovered({ epoch }), leader({ hasTwoCopies: undefined })))
+    t.ok(primaryPeer(loading({ peer: peer(leader()) }), plainB))
+  },
+)
+
+t.test('a member in sync steps down once its peer has left with its own log', async (t) => {
+  const roleAfter = (state, config) => decide(state, lost(bothRecord), config).state.role
+  const beside = (said, over = {}) => ({ kept: 'lost', peer: peer(said, over) })
+  const paired = (...view) => primary({ mode: 'paired', twoCopies, ...beside(...view) })
+  const restarted = reporting(recovered())
+  t.equal(roleAfter(paired(restarted), a), 'starting')
+  const steppedDown = followingPresence({ role: 'loading', renounced: baseEpoch })
+  t.equal(roleAfter(paired(steppedDown), a), 'starting')
+  t.equal(roleAfter(standby({ twoCopies, ...beside(restarted) }), b), 'starting')
+  t.equal(roleAfter(standby(beside({ ...restarted, hasTwoCopies: true })), plainB), 'starting')
+  t.equal(roleAfter(standby(beside(restarted)), plainB), 'standby', 'both have one copy')
+  for (const [name, ...view] of [
+    ['its partner', followingPresence()],
+    ['an empty peer', reporting(empty)],
+    ['a backup', reporting(recovered({ isRestored: true }))],
+    ['a peer that still reads its disk', reporting(recovering)],
+    ['other settings', { ...restarted, settings: 1n }],
+    ['a lost peer', restarted, { condition: 'unreachable' }],
+  ])
+    t.equal(roleAfter(paired(...view), a), 'primary', name)
+})
+
+for (const [copies, config, state, said] of [
+  [2, a, candidate, {}],
+  [1, plainA, (over) => starting({ stored: recovered(), ...over }), { hasTwoCopies: true }],
+]) {
+  t.test(`the winner of the comparison restores the record, with copies: ${copies}`, async (t) => {
+    const after = (stored, event, over = {}) => {
+      const view = peer({ ...reporting(stored), ...said, ...over })
+      return new Core(config, state({ kept: 'lost', peer: view })).apply(event)
+    }
+    const [behind, ahead] = [49, 51].map((frames) => recovered({ frames }))
+    const older = { ...formerRecord, epoch: epochOf(99) }
+    for (const found of [undefined, older]) {
+      const core = after(behind, lost({ ...bothRecord, epoch: epochOf(5_000) }, found))
+      t.match(core.last('claim'), { expected: found, next: { history, epoch: 5_001 } })
+      t.equal(core.state.kept, 'lost')
+      core.grant()
+      t.match(core.state, { role: 'primary', history })
+    }
+    t.notOk(after(ahead, lost(bothRecord)).last('claim'), 'the loser')
+    t.notOk(after(behind, lost(bothRecord), { drawEcho: 0n }).last('claim'), 'before the echo')
+    const further = { ...bothRecord, claim: positionId(baseEpoch, 60, true) }
+    t.notOk(after(behind, lost(further)).last('claim'), 'both disks are behind the lost record')
+  })
+}

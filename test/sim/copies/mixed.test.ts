@@ -1,0 +1,154 @@
+// suite: integration, computing
+/** The witness loses its record while only one member has two copies (docs/PROTOCOL.md#restoring-a-lost-record). */
+
+import assert from 'node:assert/strict'
+import t from 'tap'
+import { peerOf } from '#lib/util/branded.js'
+import { ids } from '../world.js'
+import { open } from './pair.js'
+
+function emptyWitness({ world, check }) {
+  check.onLoss()
+  world.arbiter.setDown(true)
+  world.tail.disk.wipe()
+  world.loseRecord()
+  world.arbiter.setDown(false)
+}
+
+/** `a` is the primary, and `id` has one copy. */
+async function openMixed(id) {
+  const pair = await open()
+  const { world } = pair
+  await world.close(id)
+  world.copies[id] = 1
+  assert.ok(await world.pairUp())
+  if (id === 'a') world.switchover(1_000)
+  await world.run(500)
+  assert.equal(world.pair.primary.id, 'a')
+  return pair
+}
+
+/** `a` still runs as solo primary, although `b` has answered calls after it. `b` is down, and the witness empty. */
+async function withReplacedPrimary() {
+  const pair = await open()
+  const { world, serves, of } = pair
+  world.kill('b')
+  assert.ok(await serves())
+  world.workload.isIdle = true
+  await world.run(500)
+  world.partition()
+  world.arbiter.cut('a', true)
+  world.start('b')
+  assert.ok(await world.until(() => of('b').server.isPrimary))
+  const client = world.network.connect(world.clock, 120_000, { members: ['b'] })
+  for (let left = 8; left > 0; left -= 1) world.workload.clients.callBriefly(client, 60_000)
+  await world.run(500)
+  world.kill('b')
+  emptyWitness(pair)
+  world.copies.b = 1
+  world.reconnect()
+  return pair
+}
+
+t.test('a joiner with one copy confirms a solo primary', async (t) => {
+  const pair = await open()
+  const { world, serves, end, of } = pair
+  world.kill('b')
+  assert.ok(await serves())
+  const { history } = of('a').state
+  emptyWitness(pair)
+  t.notOk(await serves(2_000))
+  world.copies.b = 1
+  world.start('b')
+  t.ok(await serves(3_000))
+  t.match(of('a').state, { role: 'primary', history })
+  await end()
+})
+
+t.test('it also confirms one that has hidden the record after lost vote files', async (t) => {
+  const { world, check, serves, end } = await open()
+  for (const id of ids) world.kill(id)
+  check.onLoss()
+  for (const id of ids) world.disks[id].permits.wipe()
+  world.start(...ids)
+  assert.ok(await world.until(() => world.pair.primary, 5_000, 0.05))
+  const voter = peerOf(world.pair.primary.id)
+  world.kill(voter)
+  t.notOk(await serves(2_000))
+  world.copies[voter] = 1
+  world.start(voter)
+  t.ok(await serves(3_000))
+  await end()
+})
+
+for (const oneCopy of ids) {
+  for (const fault of ['a is killed', 'b is killed', 'the members are cut off']) {
+    t.test(`the pair forms again if ${fault} first, and ${oneCopy} has one copy`, async (t) => {
+      const pair = await openMixed(oneCopy)
+      const { world, serves, end, of } = pair
+      const { history } = of('a').state
+      world.arbiter.setDown(true)
+      if (fault.endsWith('killed')) world.kill(fault[0])
+      else world.partition()
+      await world.run(1_000)
+      emptyWitness(pair)
+      await world.run(2_000)
+      world.reconnect()
+      world.start(...ids)
+      t.ok(await serves(4_000))
+      t.equal(world.pair.primary.state.history, history)
+      await end()
+    })
+  }
+
+  t.test(
+    `a starting member restores the record that it has read, if ${oneCopy} has one copy`,
+    async (t) => {
+      const pair = await openMixed(oneCopy)
+      const { world, serves, end, of } = pair
+      world.arbiter.setDown(true)
+      world.kill('b')
+      await world.run(200)
+      world.kill('a')
+      world.arbiter.setDown(false)
+      world.start('a')
+      assert.ok(await world.until(() => typeof of('a').state.kept === 'object', 1_000, 0.1))
+      emptyWitness(pair)
+      await world.run(3_000)
+      world.start('b')
+      t.ok(await serves(4_000))
+      t.equal(world.pair.primary.id, 'a')
+      await end()
+    },
+  )
+}
+
+t.test('a replaced primary steps down for a successor that returns with one copy', async (t) => {
+  const { world, serves, end } = await withReplacedPrimary()
+  world.workload.isIdle = false
+  await world.run(500)
+  world.start('b')
+  t.ok(await serves(4_000))
+  t.equal(world.pair.primary.id, 'b')
+  await end()
+})
+
+t.test('an empty joiner with one copy confirms neither a primary nor its queries', async (t) => {
+  const { world, end, of } = await withReplacedPrimary()
+  const { readers } = world.workload
+  const mount = world.disks.b.snapshot()
+  world.disks.b.wipe()
+  world.start('b')
+  assert.ok(await world.until(() => of('a').state.mode === 'pairing'))
+  const { answeredCount } = readers
+  for (let left = 30; left > 0; left -= 1) {
+    readers.feed()
+    await world.run(100)
+  }
+  t.equal(readers.answeredCount, answeredCount)
+  t.equal(world.arbiter.record, undefined)
+  world.kill('b')
+  mount()
+  world.workload.isIdle = false
+  await end()
+})
