@@ -304,7 +304,8 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     },
   },
   'empty-joiner-confirms': {
-    breaks: 'S2',
+    breaks: 'S1',
+    firstSeed: 59,
     mode: 'copies',
     wraps: changing((event) =>
       event.type === 'heard' && !event.presence.hasTwoCopies
