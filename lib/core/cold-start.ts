@@ -345,7 +345,7 @@ function reaches(own: RecoveredState, other: StoredState): boolean {
 }
 
 /** A joiner may acknowledge ahead of its disk, so a standby's log must say that it was in sync. */
-function wasInSync(own: RecoveredState, member: MemberId): boolean {
+export function wasInSync(own: RecoveredState, member: MemberId): boolean {
   return own.areAccepted ?? wasPrimary(own, member)
 }
 

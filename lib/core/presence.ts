@@ -133,16 +133,18 @@ function quorumPresence(state: State, config: CoreConfig): Partial<Presence> {
     ...(partner && config.permitKind && { honoursPermit: true }),
     ...(repairNonce && { repairNonce }),
     ...('consent' in state && { consent: state.consent }),
-    ...(state.role === 'loading' && echoForTwoCopies(state)),
+    ...(state.role === 'loading' && oneCopyJoiner(state)),
   }
 }
 
-/** A joiner with one copy confirms a primary with two. That needs its log's epoch, which travels with `folders`. */
-function echoForTwoCopies(state: LoadingState): Partial<Presence> {
+/** What a joiner with one copy tells a primary with two. Its log's epoch travels with `folders`. */
+function oneCopyJoiner(state: LoadingState): Partial<Presence> {
   const { logEpoch, epoch } = state
-  if (logEpoch === undefined || logEpoch > epoch) return {}
+  if (logEpoch === undefined) return {}
   const repairNonce = echoOfFollower(state)
-  return repairNonce ? { repairNonce, folders: noFolderEpochs, logEpoch } : {}
+  // A later log is one of another history.
+  const counted = logEpoch > epoch ? 0 : logEpoch
+  return { folders: noFolderEpochs, logEpoch: counted, ...(repairNonce && { repairNonce }) }
 }
 
 /** The claim permit keeps a peer with one copy from continuing on a mere step-down. */

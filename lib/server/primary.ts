@@ -68,8 +68,6 @@ export class Primary<State> {
   #acked = 0
   /** That follower acknowledges only what its disk has, and votes. */
   #hasFollowerTwoCopies = false
-  /** That follower is in sync. Only a new epoch ends that. */
-  isPaired = false
   #outbound: OutboundStream | undefined
   /** The outputs delivered since the last progress report. */
   #notices: SentNotice[] = []
@@ -222,8 +220,7 @@ export class Primary<State> {
     this.#hasFollowerTwoCopies = false
     this.#gathering.isCrowded = false
     this.#lastNumbered = this.#replica.frameNo
-    this.isPaired = mode === 'paired'
-    this.delivery.isBoundByNotices = this.isPaired
+    this.delivery.isBoundByNotices = mode === 'paired'
     const { inFlight } = this.#agreed.current
     this.delivery.inFlight = Math.min(inFlight, this.#replica.limits.inFlight ?? inFlight)
     this.#replica.results.recordsAll = false

@@ -173,7 +173,6 @@ export class Replicator<State> implements ReplicatorPort {
 
   sendInSync(epoch: Epoch): void {
     this.#context.soloLog.markReplicated()
-    this.#primary.isPaired = true
     this.#primary.outbound?.sendInSync(epoch)
   }
 

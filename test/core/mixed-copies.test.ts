@@ -45,7 +45,7 @@ t.test('a joiner with one copy echoes the nonce with the epoch of its log', asyn
   t.has(joined(recovered()), { repairNonce, folders: noFolderEpochs, logEpoch: baseEpoch })
   t.has(joined(empty), { repairNonce, logEpoch: 0 })
   const later = recovered({ epoch: epochOf(102), history: otherHistory })
-  t.equal(joined(later).repairNonce, undefined, 'a later log of another history')
+  t.has(joined(later), { logEpoch: 0 }, 'a later log of another history')
   const oneCopy = leader({ repairNonce, hasTwoCopies: undefined })
   t.equal(joined(recovered(), oneCopy).repairNonce, undefined, 'a primary with one copy')
   t.equal(presenceOf(loading({ kept: 'lost' }), plainB).folders, undefined)

@@ -11,11 +11,12 @@
 
 import { epochOf } from '../../util/branded.js'
 import { claim, isSuperseded, needsSecondDisk, partnerOf, withLostRecord } from '../claims.js'
-import { compareStored, isOwnLog, mayKeepTwoCopies } from '../cold-start.js'
+import { compareStored, isOwnLog, mayKeepTwoCopies, wasInSync } from '../cold-start.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { foldersOf } from '../former-folders.js'
 import { revokePermit } from '../permits.js'
+import { presenceOf } from '../presence.js'
 import type {
   ArbiterRecord,
   Claim,
@@ -42,7 +43,7 @@ export function onRecordLost(
 ): Transition<State> {
   if (state.claim !== undefined) return stay(state)
   return chain(noteLoss(state, event, config), (next) => {
-    if (!mustCompareDisks(next, config)) return stay(next)
+    if (!mustCompareDisks(next, event.newest, config)) return stay(next)
     return next.role === 'starting'
       ? restoreAsWinner(next, event, config)
       : leaveEpoch(next, config)
@@ -64,11 +65,18 @@ function noteLoss(state: State, event: RecordLost, config: CoreConfig): Transiti
   return needsEcho ? beginRepair(state, lost, event) : restoreAlone(state, lost, event, config)
 }
 
-/** Whether only one member has two copies, and the peer's disk can show what the record had. */
-function mustCompareDisks({ twoCopies, peer }: State, { settings }: CoreConfig): boolean {
-  if (peer?.condition !== 'alive' || peer.presence.settings !== settings) return false
+/** Whether only one member has two copies, and the peer's disk can show what has followed `newest`. */
+function mustCompareDisks(state: State, newest: ArbiterRecord, config: CoreConfig): boolean {
+  const { twoCopies, peer } = state
+  if (peer?.condition !== 'alive' || peer.presence.settings !== config.settings) return false
   const { hasTwoCopies = false, stored } = peer.presence
-  return hasTwoCopies !== (twoCopies !== undefined) && (stored === undefined || isOwnLog(stored))
+  if (hasTwoCopies === (twoCopies !== undefined) || (stored && !isOwnLog(stored))) return false
+  const named = newest.inSync.find(({ member }) => member !== config.self)
+  if (named === undefined || named.incarnation === peer.incarnation) return true
+  // Without folder epochs, only this shows that a restarted peer has the folder that was in sync.
+  const shared = Math.min(newest.epoch, presenceOf(state, config).epoch)
+  if (stored?.history !== newest.history) return false
+  return stored.epoch > shared || (stored.epoch === shared && wasInSync(stored, named.member))
 }
 
 /** Claims what a restarted member would claim from an empty witness, unless the lost record refutes that. */

@@ -12,7 +12,7 @@ import {
   noFolderEpochs,
   witnessEpochOf,
 } from '../../util/folder-epochs.js'
-import { arbiterRecord, claim, mayClaim, readIfUnknown } from '../claims.js'
+import { arbiterRecord, claim, mayClaim, needsSecondDisk, readIfUnknown } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { foldersOf, isFormerRecord, isNewFolder } from '../former-folders.js'
@@ -138,12 +138,27 @@ export function admitFolder(
   event: Event,
   config: CoreConfig,
 ): Transition<State> | undefined {
-  if (!doBothKeepTwoCopies(state)) return undefined
   const brought: Joiner = { ...state.peer?.presence }
+  if (!doBothKeepTwoCopies(state)) {
+    if (!needsSecondDisk(state)) return undefined
+    if (brought.logEpoch === undefined) return stay(state)
+    // Once it has this primary's log, the joiner can confirm it.
+    return mayPeerVouch(state, config) ? undefined : claimFolder(state, joiner, event, config)
+  }
   const folders = foldersOf(state)
   if (brought.logEpoch === undefined || folders[config.self] === 0) return stay(state)
   if (!isNewFolder(brought, folders[peerOf(config.self)]) || state.admitted === joiner)
     return areFoldersStored(state, brought) ? undefined : stay(state)
+  return claimFolder(state, joiner, event, config)
+}
+
+/** The grant also proves that no other folder of the joiner has replaced this primary. */
+function claimFolder(
+  state: PrimaryState,
+  joiner: Incarnation,
+  event: Event,
+  config: CoreConfig,
+): Transition<State> {
   if (!mayClaim(state, config)) return readIfUnknown(state)
   const record = recordOf(state.history, nextOwnEpoch(state, config), config)
   return claim(state, { type: 'go-solo', admits: joiner }, record, event)
@@ -152,8 +167,10 @@ export function admitFolder(
 /** A joiner with a former folder may have replaced this primary from its later one. */
 export function mayPeerVouch(state: PrimaryState, { self }: CoreConfig): boolean {
   const { peer, admitted } = state
-  const { logEpoch = Number.POSITIVE_INFINITY } = { ...peer?.presence }
-  return logEpoch >= foldersOf(state)[peerOf(self)] || admitted === peer?.incarnation
+  const { logEpoch = Number.POSITIVE_INFINITY, hasTwoCopies } = { ...peer?.presence }
+  // With two copies, a member without a log follows only a primary that the record confirms.
+  const least = Math.max(foldersOf(state)[peerOf(self)], hasTwoCopies ? 0 : 1)
+  return logEpoch >= least || admitted === peer?.incarnation
 }
 
 /** Undefined if the primary may restore the record. Otherwise the step that leads to that. */

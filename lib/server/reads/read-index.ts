@@ -49,13 +49,7 @@ export class ReadIndex<State> {
 
   /** A solo primary has no peer that could take over, except with the witness's tail. */
   get needsPeer(): boolean {
-    const { isActive, isSolo, isPaired, usesFollowerDisk } = this.#primary
-    // A joiner with one copy follows even a primary that it has replaced from another folder.
-    return !isActive || (!isSolo && (isPaired || usesFollowerDisk || !this.#mayBeReplaced))
-  }
-
-  get #mayBeReplaced(): boolean {
-    return Number.isFinite(this.#context.durability.secondCopy?.frameNo)
+    return !this.#primary.isActive || !this.#primary.isSolo
   }
 
   /** Since when the primary has waited for its follower. */
@@ -66,8 +60,9 @@ export class ReadIndex<State> {
 
   /** Begins a round in `epoch`, or continues the open one. Returns true once that has succeeded. */
   confirm(epoch: Epoch): boolean {
-    const { peer, options, replica } = this.#context
-    if (this.needsPeer || this.#mayBeReplaced) {
+    const { peer, options, replica, durability } = this.#context
+    const { secondCopy } = durability
+    if (this.needsPeer || (secondCopy && Number.isFinite(secondCopy.frameNo))) {
       this.#round ??= {
         ask: ++this.#lastAsk,
         since: options.clock.now(),

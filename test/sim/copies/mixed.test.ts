@@ -133,22 +133,74 @@ t.test('a replaced primary steps down for a successor that returns with one copy
   await end()
 })
 
-t.test('an empty joiner with one copy confirms neither a primary nor its queries', async (t) => {
-  const { world, end, of } = await withReplacedPrimary()
-  const { readers } = world.workload
-  const mount = world.disks.b.snapshot()
+for (const restarted of [undefined, ...ids]) {
+  const when = restarted ? `after a restart of ${restarted}` : 'after a partition'
+  t.test(`an empty joiner with one copy confirms no primary and no query, ${when}`, async (t) => {
+    const { world, end } = await withReplacedPrimary()
+    const { readers } = world.workload
+    const mount = world.disks.b.snapshot()
+    world.disks.b.wipe()
+    world.start('b')
+    await world.run(1_000)
+    const { answeredCount } = readers
+    if (restarted) world.kill(restarted)
+    else world.partition()
+    await world.run(1_000)
+    world.reconnect()
+    world.start(...ids)
+    for (let left = 30; left > 0; left -= 1) {
+      readers.feed()
+      await world.run(100)
+    }
+    t.equal(readers.answeredCount, answeredCount)
+    t.equal(world.arbiter.record, undefined)
+    world.kill('b')
+    mount()
+    world.workload.isIdle = false
+    await end()
+  })
+}
+
+t.test('an empty joiner with one copy confirms a primary that has since admitted it', async (t) => {
+  const pair = await openMixed('b')
+  const { world, check, serves, end, of } = pair
+  world.kill('b')
+  assert.ok(await serves())
+  check.onLoss()
   world.disks.b.wipe()
   world.start('b')
-  assert.ok(await world.until(() => of('a').state.mode === 'pairing'))
-  const { answeredCount } = readers
-  for (let left = 30; left > 0; left -= 1) {
-    readers.feed()
-    await world.run(100)
-  }
-  t.equal(readers.answeredCount, answeredCount)
-  t.equal(world.arbiter.record, undefined)
-  world.kill('b')
-  mount()
-  world.workload.isIdle = false
+  assert.ok(await world.until(() => of('a').state.mirror !== undefined, 5_000, 0.05))
+  emptyWitness(pair)
+  t.ok(await world.until(() => world.pair.isPaired, 5_000))
   await end()
 })
+
+for (const oneCopy of ids) {
+  for (const id of ids) {
+    t.test(`a former folder of ${id} ends no epoch, if ${oneCopy} has one copy`, async (t) => {
+      const pair = await openMixed(oneCopy)
+      const { world, check, serves, end } = pair
+      world.kill(id)
+      const mountFormer = world.disks[id].snapshot()
+      check.onLoss()
+      world.disks[id].wipe()
+      assert.ok(await world.pairUp())
+      await world.run(200)
+      world.partition()
+      world.arbiter.cut(peerOf(id), true)
+      await world.run(1_000)
+      assert.ok(await serves())
+      world.kill(id)
+      const mountLater = world.disks[id].snapshot()
+      mountFormer()
+      emptyWitness(pair)
+      world.reconnect()
+      world.start(id)
+      await world.run(4_000)
+      t.equal(world.arbiter.record, undefined)
+      world.kill(id)
+      mountLater()
+      await end()
+    })
+  }
+}

@@ -68,11 +68,7 @@ export class MixedSettings {
       world.arbiter.cut(away, true)
     } else world.kill(away)
     await world.run(dice.upTo(20, 1_500))
-    world.arbiter.setDown(true)
-    parties.hasLoss = true
-    this.#check.onLoss()
-    world.tail.disk.wipe()
-    world.loseRecord()
+    this.#emptyWitness()
     if (!isMixedFirst) [world.copies[away], world.syncs[away]] = [1, 'always']
     if (left === 'replaced' && dice.oneOf(false, true)) await this.#startUnmounted(away)
     parties.repair(dice.oneOf('witness', away))
@@ -88,9 +84,55 @@ export class MixedSettings {
     world.disks[id].wipe()
     for (const party of [id, 'witness']) this.#parties.repair(party)
     world.reconnect()
-    await world.run(3_500)
+    await world.run(1_500)
+    const again = this.#dice.oneOf('partition', id, peerOf(id), undefined)
+    if (again === 'partition') world.partition()
+    else if (again) world.kill(again)
+    await world.run(1_000)
+    world.reconnect()
+    world.start(...ids)
+    await world.run(2_500)
     world.kill(id)
     mount()
+  }
+
+  /** A member returns with a folder from before the pairing, after it has answered calls without its peer. */
+  async returnWithFormerFolder(): Promise<void> {
+    const [world, dice, parties] = [this.#world, this.#dice, this.#parties]
+    const [oneCopy, id] = [dice.oneOf(...ids), dice.oneOf(...ids)]
+    world.syncs[oneCopy] = 'always'
+    if (!(await this.#restartWith(oneCopy, 1))) return
+    world.kill(id)
+    const mountFormer = world.disks[id].snapshot()
+    this.#check.onLoss()
+    world.disks[id].wipe()
+    if (!(await parties.untilSound())) return
+    if (dice.oneOf(false, true)) world.switchover(2_000)
+    await world.run(500)
+    world.partition()
+    world.arbiter.cut(peerOf(id), true)
+    await world.run(1_000)
+    await parties.serves(3)
+    world.kill(id)
+    const mountLater = world.disks[id].snapshot()
+    world.note(`${id}: mount the former folder`)
+    mountFormer()
+    this.#emptyWitness()
+    for (const party of [id, 'witness']) parties.repair(party)
+    world.reconnect()
+    await world.run(3_500)
+    world.kill(id)
+    mountLater()
+    if (await parties.untilSound()) await this.#restartWith(oneCopy, 2)
+  }
+
+  #emptyWitness(): void {
+    const world = this.#world
+    world.arbiter.setDown(true)
+    this.#parties.hasLoss = true
+    this.#check.onLoss()
+    world.tail.disk.wipe()
+    world.loseRecord()
   }
 
   async #restartWith(id, copies: number): Promise<boolean> {

@@ -136,6 +136,7 @@ class Rounds {
       await this.#losses.electBesideFormerWitness()
     if (this.#isClean && [3, 5].includes(world.settings.seed % 8))
       await this.#mixed.loseRecord(this.#episodes)
+    if (this.#isClean && world.settings.seed % 16 === 9) await this.#mixed.returnWithFormerFolder()
     if (this.#isClean) await world.finish()
   }
 
