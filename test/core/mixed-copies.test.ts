@@ -22,6 +22,8 @@ import {
   heard,
   history,
   loading,
+  newborn,
+  other,
   peer,
   primary,
   primaryPresence,
@@ -30,7 +32,8 @@ import {
 } from './states.js'
 import { a, b, bothRecord, candidate, formerRecord, ownRecord, twoCopies } from './two-copies.js'
 
-const [plainA, plainB] = ['a', 'b'].map((id) => withStorage(id, { hasArbiter: true }))
+const ids = ['a', 'b'] as const
+const [plainA, plainB] = ids.map((id) => withStorage(id, { hasArbiter: true }))
 const lost = (newest, found = undefined) => ({ type: 'record-lost', found, newest }) as const
 const leader = (over = {}) =>
   primaryPresence({ mode: 'solo', inSync: undefined, hasTwoCopies: true, ...over })
@@ -61,6 +64,23 @@ t.test('a solo primary restores the record after that echo, unless the log is em
   t.equal(claimAfter(0), undefined)
 })
 
+t.test('a joiner with one copy and a new folder gets the state only after a claim', async (t) => {
+  const asked = { type: 'load-asked', incarnation: other } as const
+  const joining = (logEpoch, over = {}) => {
+    const view = peer(followingPresence({ role: 'loading', logEpoch }))
+    return new Core(a, primary({ twoCopies, kept: ownRecord, peer: view, ...over })).apply(asked)
+  }
+  const isServed = (core) => core.last('start-transfer') !== undefined
+  t.ok(isServed(joining(baseEpoch)))
+  t.ok(isServed(joining(0, { twoCopies: { ...twoCopies, isWaived: true } })), 'after a force')
+  t.notOk(isServed(joining(undefined)), 'before its heartbeat')
+  t.notOk(isServed(joining(0, { kept: 'lost' })))
+  const core = joining(0, { twoCopies: { ...twoCopies, folders: noFolderEpochs } })
+  t.notOk(isServed(core))
+  t.equal(core.grant().folders.b, 103)
+  t.ok(isServed(core.apply(asked)))
+})
+
 t.test(
   'a member with one copy follows no primary with two that its log has replaced',
   async (t) => {
@@ -76,7 +96,8 @@ t.test(
 )
 
 t.test('a member in sync steps down once its peer has left with its own log', async (t) => {
-  const roleAfter = (state, config) => decide(state, lost(bothRecord), config).state.role
+  const newest = { ...bothRecord, inSync: ids.map((member) => ({ member, incarnation: other })) }
+  const roleAfter = (state, config) => decide(state, lost(newest), config).state.role
   const beside = (said, over = {}) => ({ kept: 'lost', peer: peer(said, over) })
   const paired = (...view) => primary({ mode: 'paired', twoCopies, ...beside(...view) })
   const restarted = reporting(recovered())
@@ -97,6 +118,21 @@ t.test('a member in sync steps down once its peer has left with its own log', as
     t.equal(roleAfter(paired(...view), a), 'primary', name)
 })
 
+t.test('a restarted peer must have the log that was in sync', async (t) => {
+  const stepsDown = (over, newest = bothRecord) => {
+    const view = peer(reporting(recovered(over)), { incarnation: newborn })
+    const state = primary({ mode: 'paired', twoCopies, kept: 'lost', peer: view })
+    return decide(state, lost(newest), a).state.role === 'starting'
+  }
+  const areAccepted = true
+  t.ok(stepsDown({ areAccepted }))
+  t.ok(stepsDown({ epoch: epochOf(102) }))
+  t.ok(stepsDown({ areAccepted }, { ...bothRecord, epoch: epochOf(102) }), 'a cancelled switchover')
+  t.notOk(stepsDown({}), 'the log of a joiner')
+  t.notOk(stepsDown({ areAccepted, epoch: epochOf(99) }))
+  t.notOk(stepsDown({ areAccepted, history: otherHistory }))
+})
+
 for (const [copies, config, state, said] of [
   [2, a, candidate, {}],
   [1, plainA, (over) => starting({ stored: recovered(), ...over }), { hasTwoCopies: true }],
@@ -115,6 +151,8 @@ for (const [copies, config, state, said] of [
       core.grant()
       t.match(core.state, { role: 'primary', history })
     }
+    const former = recovered({ epoch: epochOf(99) })
+    t.ok(after(former, lost(formerRecord)).last('claim'), 'a peer that was not in sync')
     t.notOk(after(ahead, lost(bothRecord)).last('claim'), 'the loser')
     t.notOk(after(behind, lost(bothRecord), { drawEcho: 0n }).last('claim'), 'before the echo')
     const further = { ...bothRecord, claim: positionId(baseEpoch, 60, true) }
