@@ -130,14 +130,19 @@ export function primaryPeer(state: State, config: CoreConfig): PeerView | undefi
   if (settings !== config.settings || history === undefined) return undefined
   // Its heartbeat thread has stepped down, and its event loop has not noticed yet.
   if (renounced >= epoch || willPeerGiveWay(state)) return undefined
-  if (!peer.presence.hasTwoCopies) return peer
-  return (state.twoCopies ? mayFollow(state, peer) : !hasReplaced(state, peer)) ? peer : undefined
+  const isAllowed = state.twoCopies ? mayFollow : mayFollowWithOneCopy
+  return !peer.presence.hasTwoCopies || isAllowed(state, peer) ? peer : undefined
 }
 
-/** The member may have had two copies before its restart. The primary steps down when it sees that log. */
-function hasReplaced(state: State, { presence: { epoch, history } }: PeerView): boolean {
-  const stored = state.role === 'starting' ? state.stored : undefined
-  return stored?.kind === 'recovered' && stored.history === history && stored.epoch > epoch
+/**
+ * The member may have had two copies before its restart, and the primary steps down when it sees a later log.
+ * Without a log, it gets no state until there is a record, and may meanwhile find its files.
+ */
+function mayFollowWithOneCopy(state: State, { presence: { epoch, history } }: PeerView): boolean {
+  if (state.role !== 'starting') return true
+  const { stored, kept = 'nothing' } = state
+  if (stored?.kind !== 'recovered' || stored.isRestored) return kept !== 'nothing'
+  return stored.history !== history || stored.epoch <= epoch
 }
 
 /**

@@ -91,6 +91,8 @@ t.test(
     t.ok(follows(recovered()))
     t.ok(follows(recovered({ epoch, history: otherHistory })))
     t.ok(follows(recovered({ epoch }), leader({ hasTwoCopies: undefined })))
+    t.notOk(follows(empty), 'without a log, it needs a record')
+    t.notOk(follows(recovered({ isRestored: true })))
     t.ok(primaryPeer(loading({ peer: peer(leader()) }), plainB))
   },
 )
