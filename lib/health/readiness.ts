@@ -8,13 +8,13 @@ import type { Role } from '../api/events.js'
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
 import { arbiterRecord } from '../core/claims.js'
-import { isBackupHeld, needsVote } from '../core/cold-start.js'
+import { isBackupHeld, mayKeepTwoCopies, needsVote } from '../core/cold-start.js'
 import { foldersOf, isNewFolder, mayPeerBeFormer } from '../core/former-folders.js'
 import { hasPeerOtherHistory, isHistoryInDoubt } from '../core/history-order.js'
 import { awaitsTail } from '../core/roles/election.js'
 import { mayBeForced } from '../core/roles/force.js'
 import { noArbiter } from '../core/roles/new-witness.js'
-import type { StartingState, State } from '../core/state.js'
+import type { Joiner, StartingState, State } from '../core/state.js'
 import { isAlive } from '../core/transition.js'
 import { type MemberId, peerOf } from '../util/branded.js'
 import { essentials, preventedBy } from './table.js'
@@ -230,8 +230,10 @@ const newFolderReason =
 
 /** Whether `joiner`, this member or its peer, needs a new folder epoch. */
 function awaitsWitness(state: State, joiner: MemberId): boolean {
-  const brought = state.role === 'loading' ? state : state.peer?.presence
-  return brought !== undefined && isNewFolder(brought, foldersOf(state)[joiner])
+  const { twoCopies, peer } = state
+  const brought: Joiner = state.role === 'loading' ? state : { ...peer?.presence }
+  if (!twoCopies || !peer?.presence.hasTwoCopies) return brought.logEpoch === 0
+  return isNewFolder(brought, foldersOf(state)[joiner])
 }
 
 /** What a starting member with `storage` is doing, or what it waits for. */
@@ -332,9 +334,10 @@ function hasFormerPeer(state: StartingState, self: MemberId): boolean {
   return role === 'starting' && !isBlank && epoch < foldersOf(state)[peerOf(self)]
 }
 
-function lacksProofOfPrimary({ twoCopies, stored, kept }: StartingState): boolean {
+function lacksProofOfPrimary(state: StartingState): boolean {
+  const { stored, kept } = state
   const isNew = stored?.kind !== 'recovered' || stored.isRestored === true
-  return twoCopies !== undefined && isNew && typeof kept === 'string'
+  return mayKeepTwoCopies(state) && isNew && typeof kept === 'string'
 }
 
 /** The cause and the remedy when the witness may lack the tail, and the peer cannot vote. */

@@ -3,6 +3,7 @@
 import t from 'tap'
 import { presenceOf } from '#lib/core/presence.js'
 import { primaryPeer } from '#lib/core/transition.js'
+import { coldStartReason, readinessOf } from '#lib/health/readiness.js'
 import { epochOf } from '#lib/util/branded.js'
 import { positionId } from '#lib/util/claim-id.js'
 import { noFolderEpochs } from '#lib/util/folder-epochs.js'
@@ -161,3 +162,18 @@ for (const [copies, config, state, said] of [
     t.notOk(after(behind, lost(further)).last('claim'), 'both disks are behind the lost record')
   })
 }
+
+t.test('the status says why a joiner with one copy and no log waits', async (t) => {
+  const blank = starting({ stored: empty, kept: 'nothing', peer: peer(leader()) })
+  t.match(coldStartReason(blank, 'b'), /no record to show that member a is still the primary/)
+  const reasons = (logEpoch) => {
+    const view = peer(followingPresence({ role: 'loading', logEpoch }))
+    const conditions = { isArbiterUnreachable: true }
+    return [
+      readinessOf(loading({ logEpoch, isFirstJoin: true, peer: peer(leader()) }), 'b', conditions),
+      readinessOf(primary({ twoCopies, peer: view }), 'a', conditions),
+    ].map(({ because }) => because)
+  }
+  for (const reason of reasons(0)) t.match(reason, /cannot join while the witness is unreachable/)
+  for (const reason of reasons(baseEpoch)) t.match(reason, /is receiving the state/)
+})

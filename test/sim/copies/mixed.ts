@@ -118,7 +118,11 @@ export class MixedSettings {
     world.note(`${id}: mount the former folder`)
     mountFormer()
     this.#emptyWitness()
-    for (const party of [id, 'witness']) parties.repair(party)
+    // The peer must not hear the former process, or it would compare the disks as after a restart.
+    // TWO-COPIES.md: "A start beside an empty witness may also take a former folder for the present one."
+    world.start(id)
+    await world.run(500)
+    parties.repair('witness')
     world.reconnect()
     await world.run(3_500)
     world.kill(id)
