@@ -190,15 +190,17 @@ export function needsVote(state: StartingState, self: MemberId): boolean {
   if (stored?.kind !== 'recovered' || stored.isSolo || stored.isRestored) return false
   const other = storedOfPeer(state)
   const hasMoved = twoCopies?.formerWitness !== undefined
-  if (isOwnLog(other) && !mayPeerBeFormer(state, self)) {
+  const record = arbiterRecord(state)
+  const isRecorded =
+    record?.history === stored.history || (record && isGrantForLog(record, stored, self))
+  const mayBeFormer =
+    mayPeerBeFormer(state, self) || (!isRecorded && hasPeerOlderFolder(state, self))
+  if (isOwnLog(other) && !mayBeFormer) {
     const areVoters = peer?.presence.hasTwoCopies === true && mayVote(stored) && mayVote(other)
     // Only a primary can have both members note an empty witness's folder.
     const isNewFolder = twoCopies !== undefined && kept === 'nothing'
     return (hasMoved || isNewFolder) && areVoters && !other.isSolo
   }
-  const record = arbiterRecord(state)
-  const isRecorded =
-    record?.history === stored.history || (record && isGrantForLog(record, stored, self))
   return hasMoved || (kept !== undefined && !isRecorded && mayKeepTwoCopies(state))
 }
 
@@ -214,6 +216,30 @@ export function isGrantForLog(record: ArbiterRecord, log: RecoveredState, self: 
 
 export function mayKeepTwoCopies({ twoCopies, peer }: State): boolean {
   return twoCopies !== undefined || peer?.presence.hasTwoCopies === true
+}
+
+export function hasMixedCopies({ twoCopies, peer }: State): boolean {
+  return (twoCopies !== undefined) !== (peer?.presence.hasTwoCopies === true)
+}
+
+/**
+ * Whether a restarted peer lacks the log with which `record` names it, so that it may have later calls in
+ * another folder. This stands in for the folder epochs while only one member has two copies.
+ */
+export function hasPeerOlderFolder(
+  state: State,
+  self: MemberId,
+  record: PairRecord | undefined = state.record,
+): boolean {
+  const { peer } = state
+  const named = record?.inSync.find(({ member }) => member !== self)
+  if (!record || !named || !peer || named.incarnation === peer.incarnation) return false
+  const [own, other] = [state.role === 'starting' ? state.stored : state, peer.presence.stored]
+  if (!hasMixedCopies(state) || other?.kind !== 'recovered') return false
+  // The record of a switchover may have an epoch that has never begun.
+  const shared = Math.min(record.epoch, own && 'epoch' in own ? own.epoch : 0)
+  if (other.history !== record.history || other.epoch < shared) return true
+  return other.epoch === shared && !wasInSync(other, named.member)
 }
 
 /** Whether a disk has what its member has logged, rather than something that has replaced that. */
@@ -345,7 +371,7 @@ function reaches(own: RecoveredState, other: StoredState): boolean {
 }
 
 /** A joiner may acknowledge ahead of its disk, so a standby's log must say that it was in sync. */
-export function wasInSync(own: RecoveredState, member: MemberId): boolean {
+function wasInSync(own: RecoveredState, member: MemberId): boolean {
   return own.areAccepted ?? wasPrimary(own, member)
 }
 

@@ -8,7 +8,12 @@ import type { Role } from '../api/events.js'
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
 import { arbiterRecord } from '../core/claims.js'
-import { isBackupHeld, mayKeepTwoCopies, needsVote } from '../core/cold-start.js'
+import {
+  hasPeerOlderFolder,
+  isBackupHeld,
+  mayKeepTwoCopies,
+  needsVote,
+} from '../core/cold-start.js'
 import { foldersOf, isNewFolder, mayPeerBeFormer } from '../core/former-folders.js'
 import { hasPeerOtherHistory, isHistoryInDoubt } from '../core/history-order.js'
 import { awaitsTail } from '../core/roles/election.js'
@@ -261,8 +266,11 @@ export function coldStartReason(
     return `${subject} has a backup, but ${heldBackupReason(state, self)}`
   const rivalry = otherHistoryReason(state, self)
   if (rivalry) return `${subject} ${has}, but ${rivalry}`
-  if (theirs?.role === 'starting' && mayPeerBeFormer(state, self))
-    return `${subject} ${has}, but without its vote file it cannot tell whether ${other} has later calls in another folder; start ${other} and the witness with the folders that they last had, or stop ${other} and force ${subject}, which gives up such calls`
+  const lacks = mayPeerBeFormer(state, self)
+    ? 'its vote file'
+    : typeof state.kept === 'string' && hasPeerOlderFolder(state, self) && "the witness's record"
+  if (theirs?.role === 'starting' && lacks)
+    return `${subject} ${has}, but without ${lacks} it cannot tell whether ${other} has later calls in another folder; start ${other} and the witness with the folders that they last had, or stop ${other} and force ${subject}, which gives up such calls`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
   const mayVote = theirs?.ballot && !('hasGivenWay' in (theirs.stored ?? {}))
   if (needsVote(state, self) && !isPeerActive && !mayVote)

@@ -177,3 +177,21 @@ t.test('the status says why a joiner with one copy and no log waits', async (t) 
   for (const reason of reasons(0)) t.match(reason, /cannot join while the witness is unreachable/)
   for (const reason of reasons(baseEpoch)) t.match(reason, /is receiving the state/)
 })
+
+t.test(
+  'beside an empty witness, the winner waits for the folder that it was paired with',
+  async (t) => {
+    const start = (stored, over = {}, said = { hasTwoCopies: true }) => {
+      const state = starting({ stored: recovered(), record: bothRecord, kept: 'nothing', ...over })
+      return new Core(plainA, state).apply(heard({ ...reporting(stored), ...said }, 0n, newborn))
+    }
+    const former = recovered({ epoch: epochOf(99), areAccepted: true })
+    const waiting = start(former)
+    t.notOk(waiting.last('claim'))
+    t.match(coldStartReason(waiting.state, 'a'), /without the witness's record it cannot tell/)
+    t.ok(start(recovered({ areAccepted: true })).last('claim'))
+    t.ok(start(former, { record: ownRecord }).last('claim'), 'after it has run alone')
+    t.ok(start(former, { kept: formerRecord }).last('claim'), 'with a record')
+    t.ok(start(former, {}, {}).last('claim'), 'both have one copy')
+  },
+)

@@ -11,12 +11,17 @@
 
 import { epochOf } from '../../util/branded.js'
 import { claim, isSuperseded, needsSecondDisk, partnerOf, withLostRecord } from '../claims.js'
-import { compareStored, isOwnLog, mayKeepTwoCopies, wasInSync } from '../cold-start.js'
+import {
+  compareStored,
+  hasMixedCopies,
+  hasPeerOlderFolder,
+  isOwnLog,
+  mayKeepTwoCopies,
+} from '../cold-start.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { foldersOf } from '../former-folders.js'
 import { revokePermit } from '../permits.js'
-import { presenceOf } from '../presence.js'
 import type {
   ArbiterRecord,
   Claim,
@@ -67,16 +72,11 @@ function noteLoss(state: State, event: RecordLost, config: CoreConfig): Transiti
 
 /** Whether only one member has two copies, and the peer's disk can show what has followed `newest`. */
 function mustCompareDisks(state: State, newest: ArbiterRecord, config: CoreConfig): boolean {
-  const { twoCopies, peer } = state
-  if (peer?.condition !== 'alive' || peer.presence.settings !== config.settings) return false
-  const { hasTwoCopies = false, stored } = peer.presence
-  if (hasTwoCopies === (twoCopies !== undefined) || (stored && !isOwnLog(stored))) return false
-  const named = newest.inSync.find(({ member }) => member !== config.self)
-  if (named === undefined || named.incarnation === peer.incarnation) return true
-  // Without folder epochs, only this shows that a restarted peer has the folder that was in sync.
-  const shared = Math.min(newest.epoch, presenceOf(state, config).epoch)
-  if (stored?.history !== newest.history) return false
-  return stored.epoch > shared || (stored.epoch === shared && wasInSync(stored, named.member))
+  const { peer } = state
+  if (peer?.condition !== 'alive' || !hasMixedCopies(state)) return false
+  const { settings, stored } = peer.presence
+  if (settings !== config.settings || (stored && !isOwnLog(stored))) return false
+  return !hasPeerOlderFolder(state, config.self, newest)
 }
 
 /** Claims what a restarted member would claim from an empty witness, unless the lost record refutes that. */

@@ -118,10 +118,9 @@ export class MixedSettings {
     world.note(`${id}: mount the former folder`)
     mountFormer()
     this.#emptyWitness()
-    // The peer must not hear the former process, or it would compare the disks as after a restart.
-    // TWO-COPIES.md: "A start beside an empty witness may also take a former folder for the present one."
-    world.start(id)
-    await world.run(500)
+    // TWO-COPIES.md: "A member without a `folder` that restarts then may take its peer's former folder for the present one."
+    if (world.pair.diskOf(peerOf(id)) && dice.oneOf(false, true)) world.kill(peerOf(id))
+    world.start(...ids)
     parties.repair('witness')
     world.reconnect()
     await world.run(3_500)
