@@ -56,7 +56,11 @@ const knowing = (more) => {
 
 t.test('a joiner with its own log gets the transfer in the same epoch', async (t) => {
   t.strictSame(actions(solo(joiner()), asking), started)
-  t.strictSame(actions(solo(followingPresence({ role: 'loading' })), asking), started, 'one copy')
+  t.strictSame(
+    actions(solo(followingPresence({ role: 'loading', logEpoch: baseEpoch })), asking),
+    started,
+    'one copy',
+  )
   t.strictSame(actions(solo(voter(recovered())), asking), postponed, 'its heartbeat is late')
   const unaware = joiner({ folders: noFolderEpochs })
   t.strictSame(actions(solo(unaware), asking), postponed, 'it lacks the folder epochs')

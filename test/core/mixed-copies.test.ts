@@ -1,6 +1,7 @@
 /** A lost record while only one member has two copies (docs/PROTOCOL.md#restoring-a-lost-record). */
 
 import t from 'tap'
+import { hasPeerOlderFolder } from '#lib/core/cold-start.js'
 import { presenceOf } from '#lib/core/presence.js'
 import { primaryPeer } from '#lib/core/transition.js'
 import { coldStartReason, readinessOf } from '#lib/health/readiness.js'
@@ -189,6 +190,10 @@ t.test(
     const waiting = start(former)
     t.notOk(waiting.last('claim'))
     t.match(coldStartReason(waiting.state, 'a'), /without the witness's record it cannot tell/)
+    t.notOk(
+      hasPeerOlderFolder({ ...waiting.state, stored: empty }, 'a'),
+      'without a log of its own',
+    )
     t.ok(start(recovered({ areAccepted: true })).last('claim'))
     t.ok(start(former, { record: ownRecord }).last('claim'), 'after it has run alone')
     t.ok(start(former, { kept: formerRecord }).last('claim'), 'with a record')
