@@ -239,7 +239,8 @@ export function hasPeerOlderFolder(
   // The record of a switchover may have an epoch that has never begun.
   const shared = Math.min(record.epoch, own && 'epoch' in own ? own.epoch : 0)
   if (other.history !== record.history || other.epoch < shared) return true
-  return other.epoch === shared && !wasInSync(other, named.member)
+  // Only a primary with one copy fills two folders in one epoch.
+  return !state.twoCopies && other.epoch === shared && !wasInSync(other, named.member)
 }
 
 /** Whether a disk has what its member has logged, rather than something that has replaced that. */

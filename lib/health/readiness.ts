@@ -175,6 +175,8 @@ function roleReadiness(state: State, self: MemberId, conditions: Conditions): Re
     case 'loading':
       if (isArbiterUnreachable && awaitsWitness(state, self))
         return notReady(`member ${self} ${newFolderReason}`)
+      if (state.phase === 'asking' && state.peer?.presence.repairNonce)
+        return notReady(`member ${self} waits for member ${peerId} to restore the arbiter's record`)
       return notReady(`member ${self} is receiving the state from member ${peerId}`)
     case 'fenced':
       return notReady(`member ${self} is fenced with possibly outdated state and sees no primary`)
@@ -343,7 +345,7 @@ function hasFormerPeer(state: StartingState, self: MemberId): boolean {
 }
 
 function lacksProofOfPrimary(state: StartingState): boolean {
-  const { stored, kept } = state
+  const { stored, kept = state.outage } = state
   const isNew = stored?.kind !== 'recovered' || stored.isRestored === true
   return mayKeepTwoCopies(state) && isNew && typeof kept === 'string'
 }

@@ -123,16 +123,19 @@ t.test('a member in sync steps down once its peer has left with its own log', as
 })
 
 t.test('a restarted peer must have the log that was in sync', async (t) => {
-  const stepsDown = (over, newest = bothRecord) => {
-    const view = peer(reporting(recovered(over)), { incarnation: newborn })
-    const state = primary({ mode: 'paired', twoCopies, kept: 'lost', peer: view })
-    return decide(state, lost(newest), a).state.role === 'starting'
+  const stepsDown = (over, newest = bothRecord, config = plainA) => {
+    const said = { ...reporting(recovered(over)), hasTwoCopies: config === plainA }
+    const view = peer(said, { incarnation: newborn })
+    const own = { kept: 'lost', peer: view, ...(config === a && { twoCopies }) }
+    const state = primary({ mode: 'paired', ...own })
+    return decide(state, lost(newest), config).state.role === 'starting'
   }
   const areAccepted = true
   t.ok(stepsDown({ areAccepted }))
   t.ok(stepsDown({ epoch: epochOf(102) }))
   t.ok(stepsDown({ areAccepted }, { ...bothRecord, epoch: epochOf(102) }), 'a cancelled switchover')
   t.notOk(stepsDown({}), 'the log of a joiner')
+  t.ok(stepsDown({}, bothRecord, a), 'to which a primary with two copies has given an epoch')
   t.notOk(stepsDown({ areAccepted, epoch: epochOf(99) }))
   t.notOk(stepsDown({ areAccepted, history: otherHistory }))
 })
@@ -167,6 +170,9 @@ for (const [copies, config, state, said] of [
 t.test('the status says why a joiner with one copy and no log waits', async (t) => {
   const blank = starting({ stored: empty, kept: 'nothing', peer: peer(leader()) })
   t.match(coldStartReason(blank, 'b'), /no record to show that member a is still the primary/)
+  t.match(coldStartReason({ ...blank, kept: undefined, outage: 'new' }, 'b'), /start the witness/)
+  const unserved = loading({ logEpoch: 0, peer: peer(leader({ repairNonce })) })
+  t.match(readinessOf(unserved, 'b').because, /waits for member a to restore/)
   const reasons = (logEpoch) => {
     const view = peer(followingPresence({ role: 'loading', logEpoch }))
     const conditions = { isArbiterUnreachable: true }

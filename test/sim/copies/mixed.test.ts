@@ -123,6 +123,20 @@ for (const oneCopy of ids) {
   )
 }
 
+t.test('a standby with one copy may crash before its disk says that it is in sync', async (t) => {
+  const pair = await openMixed('b')
+  const { world, serves, end } = pair
+  world.kill('b')
+  assert.ok(await serves())
+  world.start('b')
+  assert.ok(await world.until(() => world.pair.isPaired, 5_000, 0.02))
+  world.cutPower('b')
+  emptyWitness(pair)
+  world.start('b')
+  t.ok(await serves(4_000))
+  await end()
+})
+
 t.test('a replaced primary steps down for a successor that returns with one copy', async (t) => {
   const { world, serves, end } = await withReplacedPrimary()
   world.workload.isIdle = false
