@@ -304,12 +304,12 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     },
   },
   'empty-joiner-confirms': {
-    breaks: 'S1',
+    breaks: 'S2',
     firstSeed: 59,
     mode: 'copies',
     wraps: changing((event) =>
-      event.type === 'heard' && !event.presence.hasTwoCopies
-        ? { ...event, presence: { ...event.presence, logEpoch: undefined } }
+      event.presence?.logEpoch === 0 && !event.presence.hasTwoCopies
+        ? { ...event, presence: { ...event.presence, logEpoch: event.presence.epoch } }
         : event,
     ),
   },

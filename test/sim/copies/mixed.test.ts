@@ -28,7 +28,7 @@ async function openMixed(id) {
   return pair
 }
 
-/** `a` still runs as solo primary, although `b` has answered calls after it. `b` is down, and the witness empty. */
+/** `a` still runs as solo primary, although `b` has answered calls after it. `b` is down, and `a` is cut off. */
 async function withReplacedPrimary() {
   const pair = await open()
   const { world, serves, of } = pair
@@ -44,9 +44,7 @@ async function withReplacedPrimary() {
   for (let left = 8; left > 0; left -= 1) world.workload.clients.callBriefly(client, 60_000)
   await world.run(500)
   world.kill('b')
-  emptyWitness(pair)
   world.copies.b = 1
-  world.reconnect()
   return pair
 }
 
@@ -138,7 +136,10 @@ t.test('a standby with one copy may crash before its disk says that it is in syn
 })
 
 t.test('a replaced primary steps down for a successor that returns with one copy', async (t) => {
-  const { world, serves, end } = await withReplacedPrimary()
+  const pair = await withReplacedPrimary()
+  const { world, serves, end } = pair
+  emptyWitness(pair)
+  world.reconnect()
   world.workload.isIdle = false
   await world.run(500)
   world.start('b')
@@ -150,12 +151,18 @@ t.test('a replaced primary steps down for a successor that returns with one copy
 for (const restarted of [undefined, ...ids]) {
   const when = restarted ? `after a restart of ${restarted}` : 'after a partition'
   t.test(`an empty joiner with one copy confirms no primary and no query, ${when}`, async (t) => {
-    const { world, end } = await withReplacedPrimary()
+    const pair = await withReplacedPrimary()
+    const { world, check, end, of } = pair
     const { readers } = world.workload
     const mount = world.disks.b.snapshot()
+    check.onLoss()
     world.disks.b.wipe()
     world.start('b')
+    await world.run(300)
+    emptyWitness(pair)
+    world.reconnect()
     await world.run(1_000)
+    assert.equal(of('b').state.role, 'loading')
     const { answeredCount } = readers
     if (restarted) world.kill(restarted)
     else world.partition()

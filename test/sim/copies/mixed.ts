@@ -68,9 +68,9 @@ export class MixedSettings {
       world.arbiter.cut(away, true)
     } else world.kill(away)
     await world.run(dice.upTo(20, 1_500))
-    this.#emptyWitness()
     if (!isMixedFirst) [world.copies[away], world.syncs[away]] = [1, 'always']
     if (left === 'replaced' && dice.oneOf(false, true)) await this.#startUnmounted(away)
+    else this.#emptyWitness()
     parties.repair(dice.oneOf('witness', away))
     await world.run(dice.upTo(3, 300, 3_000))
     if (dice.oneOf(false, false, true)) await parties.mayhem()
@@ -81,7 +81,14 @@ export class MixedSettings {
     const world = this.#world
     const mount = world.disks[id].snapshot()
     world.note(`${id}: unmount the disk`)
+    this.#check.onLoss()
     world.disks[id].wipe()
+    // Only a member that has read the record follows the replaced primary.
+    if (this.#dice.oneOf(false, true, true)) {
+      world.start(id)
+      await world.run(300)
+    }
+    this.#emptyWitness()
     for (const party of [id, 'witness']) this.#parties.repair(party)
     world.reconnect()
     await world.run(1_500)
