@@ -274,7 +274,7 @@ export class Assembly<State> implements LoopPort {
   /** A log on a volume that was mounted after the start counts only together with its own vote file. */
   #onRecovered(stored: StoredState): void {
     const { votes } = this
-    const isDue = votes?.mayBeReplaced && this.runtime.config.hasTwoCopies
+    const isDue = votes?.mayBeReplaced
     if (votes) votes.mayBeReplaced = false
     if (!isDue || stored.kind === 'empty') return this.post({ type: 'recovered', stored })
     const report = () => this.post({ type: 'recovered', stored, voteFile: this.#takeVoteFile() })

@@ -193,9 +193,7 @@ export function needsVote(state: StartingState, self: MemberId): boolean {
   const record = arbiterRecord(state)
   const isRecorded =
     record?.history === stored.history || (record && isGrantForLog(record, stored, self))
-  const mayBeFormer =
-    mayPeerBeFormer(state, self) || (!isRecorded && hasPeerOlderFolder(state, self))
-  if (isOwnLog(other) && !mayBeFormer) {
+  if (isOwnLog(other) && !mayPeerBeFormer(state, self)) {
     const areVoters = peer?.presence.hasTwoCopies === true && mayVote(stored) && mayVote(other)
     // Only a primary can have both members note an empty witness's folder.
     const isNewFolder = twoCopies !== undefined && kept === 'nothing'
@@ -216,31 +214,6 @@ export function isGrantForLog(record: ArbiterRecord, log: RecoveredState, self: 
 
 export function mayKeepTwoCopies({ twoCopies, peer }: State): boolean {
   return twoCopies !== undefined || peer?.presence.hasTwoCopies === true
-}
-
-export function hasMixedCopies({ twoCopies, peer }: State): boolean {
-  return (twoCopies !== undefined) !== (peer?.presence.hasTwoCopies === true)
-}
-
-/**
- * Whether a restarted peer lacks the log with which `record` names it, so that it may have later calls in
- * another folder. This stands in for the folder epochs while only one member has two copies.
- */
-export function hasPeerOlderFolder(
-  state: State,
-  self: MemberId,
-  record: PairRecord | undefined = state.record,
-): boolean {
-  const { peer } = state
-  const named = record?.inSync.find(({ member }) => member !== self)
-  if (!record || !named || !peer || named.incarnation === peer.incarnation) return false
-  const [own, other] = [state.role === 'starting' ? state.stored : state, peer.presence.stored]
-  if (!hasMixedCopies(state) || other?.kind !== 'recovered') return false
-  // The record of a switchover may have an epoch that has never begun.
-  const shared = Math.min(record.epoch, own && 'epoch' in own ? own.epoch : 0)
-  if (other.history !== record.history || other.epoch < shared) return true
-  // Only a primary with one copy fills two folders in one epoch.
-  return !state.twoCopies && other.epoch === shared && !wasInSync(other, named.member)
 }
 
 /** Whether a disk has what its member has logged, rather than something that has replaced that. */

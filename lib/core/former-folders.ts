@@ -17,8 +17,8 @@ import type {
 
 type HeardEvent = Extract<Event, { type: 'heard' }>
 
-export function foldersOf({ twoCopies }: State): FolderEpochs {
-  return twoCopies?.folders ?? noFolderEpochs
+export function foldersOf({ folders }: State): FolderEpochs {
+  return folders ?? noFolderEpochs
 }
 
 export function isFormerRecord(state: State, record: ArbiterRecord): boolean {
@@ -33,6 +33,7 @@ function isFormerLog(stored: StoredState | undefined, folderEpoch: number): bool
 /** Normalizes a heartbeat: a peer's former folder proves as little as an empty one. */
 export function discountFormerPeer(heard: HeardEvent, state: State, self: MemberId): HeardEvent {
   const { ballot: _, ...presence } = heard.presence
+  if (!state.twoCopies && !presence.hasTwoCopies) return heard
   if (!isFormerLog(presence.stored, foldersOf(state)[peerOf(self)])) return heard
   return { ...heard, presence: { ...presence, stored: { kind: 'empty' } } }
 }
@@ -75,8 +76,8 @@ export function isNewFolder({ logEpoch, isFirstJoin }: Joiner, folderEpoch: numb
 
 /** What a member that begins to load says about its folder. */
 export function joinerOf(state: State): Joiner {
-  // Nobody has noted a folder that was replaced before the member had two copies.
-  const isUnnoted = state.role === 'starting' && state.twoCopies?.folders === undefined
+  // Nobody has noted a folder that was replaced before either member had two copies.
+  const isUnnoted = state.role === 'starting' && state.folders === undefined
   const isFirstJoin = isUnnoted || (state.role === 'loading' && state.isFirstJoin)
   return { logEpoch: logEpochOf(state), ...(isFirstJoin && { isFirstJoin }) }
 }
@@ -86,8 +87,9 @@ function logEpochOf(state: State): number {
   if (state.role !== 'starting') return state.epoch
   const { stored, twoCopies, peer } = state
   // The epochs of another history say nothing about the folder.
-  const { isHistoryShared, history } = { ...peer?.presence }
-  if (isHistoryShared && stored?.kind === 'recovered' && stored.history !== history) return 0
+  const { isHistoryShared, hasTwoCopies, history } = { ...peer?.presence }
+  const needsSameHistory = isHistoryShared || !hasTwoCopies
+  if (needsSameHistory && stored?.kind === 'recovered' && stored.history !== history) return 0
   return stored?.kind === 'recovered' && !stored.isRestored && !twoCopies?.salvaged
     ? stored.epoch
     : 0

@@ -7,7 +7,6 @@ import type { Event } from './event.js'
 import { foldersOf, joinerOf } from './former-folders.js'
 import type {
   CoreConfig,
-  LoadingState,
   Presence,
   RecoveredState,
   StandbyState,
@@ -126,42 +125,44 @@ function quorumPresence(state: State, config: CoreConfig): Partial<Presence> {
   const partner = config.hasArbiter ? partnerOf(state) : undefined
   // A pending claim may have been granted before the record was lost.
   const mayEcho = state.claim === undefined && state.kept === 'lost'
-  const echo = mayEcho ? partner?.repairNonce : undefined
+  const echoOfStandby = mayEcho ? partner?.repairNonce : undefined
+  const isJoiner = state.role === 'loading' && state.peer?.presence.hasTwoCopies
+  const echo = isJoiner ? echoOfFollower(state) : echoOfStandby
   const repairNonce = state.role === 'primary' ? state.repair?.nonce : echo
   return {
     ...(state.permit?.kind === 'claim' && { hasClaimPermit: true }),
     ...(partner && config.permitKind && { honoursPermit: true }),
     ...(repairNonce && { repairNonce }),
     ...('consent' in state && { consent: state.consent }),
-    ...(state.role === 'loading' && oneCopyJoiner(state)),
+    ...foldersPresence(state),
   }
 }
 
-/** What a joiner with one copy tells a primary with two. Its log's epoch travels with `folders`. */
-function oneCopyJoiner(state: LoadingState): Partial<Presence> {
-  const { logEpoch, epoch } = state
-  if (logEpoch === undefined) return {}
-  const repairNonce = echoOfFollower(state)
-  // A later log is one of another history.
-  const counted = logEpoch > epoch ? 0 : logEpoch
-  return { folders: noFolderEpochs, logEpoch: counted, ...(repairNonce && { repairNonce }) }
+/** Releases before 0.6.0 cannot read these fields. A peer with one copy therefore announces them first. */
+function foldersPresence(state: State): Partial<Presence> {
+  const { twoCopies, peer, storedFolders: folders = noFolderEpochs } = state
+  const isShared = peer?.presence.hasTwoCopies || (twoCopies && peer?.presence.folders)
+  if (!isShared || !('primary' in state || 'mode' in state)) return {}
+  if (state.role !== 'loading') return { folders }
+  const joiner = joinerOf(state)
+  // A member with one copy follows a primary below its log if that is of another history.
+  const isOther = !twoCopies && (joiner.logEpoch ?? 0) > state.epoch
+  return { folders, ...joiner, ...(isOther && { logEpoch: 0 }) }
 }
 
 /** The claim permit keeps a peer with one copy from continuing on a mere step-down. */
 function twoCopiesPresence(state: State, twoCopies: TwoCopies): Partial<Presence> {
-  const { vote, storedFolders, sharedHistory } = twoCopies
+  const { vote, sharedHistory } = twoCopies
   if (state.role === 'starting') {
     const ballot = { highest: state.highest, vote, witnessEpoch: foldersOf(state).witness }
     return { hasTwoCopies: true, ...(mayVote(state.stored) && { ballot }) }
   }
   const repairNonce = state.role === 'primary' ? state.repair?.nonce : echoOfFollower(state)
-  const isShared = state.peer?.presence.hasTwoCopies && ('primary' in state || 'mode' in state)
   return {
     hasTwoCopies: true,
     hasClaimPermit: true,
     ...(repairNonce && { repairNonce }),
-    ...(isShared && { folders: storedFolders ?? noFolderEpochs }),
-    ...(isShared && state.role === 'loading' && joinerOf(state)),
+    ...foldersPresence(state),
     ...(state.role === 'primary' && state.history === sharedHistory && { isHistoryShared: true }),
   }
 }

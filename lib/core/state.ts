@@ -66,7 +66,7 @@ export interface Presence extends Joiner {
   readonly hasTwoCopies?: true
   /** Set by a starting member with two copies whose log can be compared. */
   readonly ballot?: Ballot
-  /** What the disk of a primary or follower has, if both members have two copies. */
+  /** What the disk of a primary or follower has, if either member has two copies. */
   readonly folders?: FolderEpochs
   /** Set by a primary with two copies once its peer's folder has joined its history. */
   readonly isHistoryShared?: true
@@ -121,10 +121,6 @@ export interface TwoCopies {
    * outdated tail. The identity of the former one, or `noArbiter` if that is unknown or outdated too.
    */
   readonly formerWitness?: string
-  /** What this member goes by. Absent: all are 0. */
-  readonly folders?: FolderEpochs
-  /** What its disk has of that. */
-  readonly storedFolders?: FolderEpochs
   /**
    * The history of its log, or an earlier one of this folder if a force has replaced that and the peer
    * may still have it.
@@ -389,6 +385,10 @@ export interface CommonState {
   /** This follower's results or state differ from the primary's, and it has not been repaired yet. */
   readonly isDiverged?: true
   readonly twoCopies?: TwoCopies
+  /** The folder epochs that this member goes by while either member has two copies. Absent: all are 0. */
+  readonly folders?: FolderEpochs
+  /** What its disk has of them. */
+  readonly storedFolders?: FolderEpochs
 }
 
 /** The fields of the roles to which `force()` can apply. */
@@ -534,8 +534,10 @@ export interface PrimaryState extends ForceableState {
    */
   readonly assumesNewPair?: true
   readonly repair?: Repair
-  /** With two copies, the joiner whose folder the record names as a new one. */
+  /** The joiner for whose folder this member has claimed a new epoch. */
   readonly admitted?: Incarnation
+  /** This member has one copy, and its disk has failed while a peer with two was joining. */
+  readonly hasDiskFailed?: true
   /** When the running switchover began. Input is paused while it is set. Only in `paired`. */
   readonly switchingSince: Instant | undefined
   /**

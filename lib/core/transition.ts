@@ -97,6 +97,8 @@ export function commonFields(state: State): CommonState {
     ...(permit && { permit }),
     ...(outage && { outage }),
     ...(state.twoCopies && { twoCopies: state.twoCopies }),
+    ...(state.folders && { folders: state.folders }),
+    ...(state.storedFolders && { storedFolders: state.storedFolders }),
   }
   return { peer, link, record, highest, highestAtAsk, kept, claim, ...optional }
 }

@@ -8,12 +8,7 @@ import type { Role } from '../api/events.js'
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
 import { arbiterRecord } from '../core/claims.js'
-import {
-  hasPeerOlderFolder,
-  isBackupHeld,
-  mayKeepTwoCopies,
-  needsVote,
-} from '../core/cold-start.js'
+import { isBackupHeld, mayKeepTwoCopies, needsVote } from '../core/cold-start.js'
 import { foldersOf, isNewFolder, mayPeerBeFormer } from '../core/former-folders.js'
 import { hasPeerOtherHistory, isHistoryInDoubt } from '../core/history-order.js'
 import { awaitsTail } from '../core/roles/election.js'
@@ -237,9 +232,7 @@ const newFolderReason =
 
 /** Whether `joiner`, this member or its peer, needs a new folder epoch. */
 function awaitsWitness(state: State, joiner: MemberId): boolean {
-  const { twoCopies, peer } = state
-  const brought: Joiner = state.role === 'loading' ? state : { ...peer?.presence }
-  if (!twoCopies || !peer?.presence.hasTwoCopies) return brought.logEpoch === 0
+  const brought: Joiner = state.role === 'loading' ? state : { ...state.peer?.presence }
   return isNewFolder(brought, foldersOf(state)[joiner])
 }
 
@@ -268,11 +261,8 @@ export function coldStartReason(
     return `${subject} has a backup, but ${heldBackupReason(state, self)}`
   const rivalry = otherHistoryReason(state, self)
   if (rivalry) return `${subject} ${has}, but ${rivalry}`
-  const lacks = mayPeerBeFormer(state, self)
-    ? 'its vote file'
-    : typeof state.kept === 'string' && hasPeerOlderFolder(state, self) && "the witness's record"
-  if (theirs?.role === 'starting' && lacks)
-    return `${subject} ${has}, but without ${lacks} it cannot tell whether ${other} has later calls in another folder; start ${other} and the witness with the folders that they last had, or stop ${other} and force ${subject}, which gives up such calls`
+  if (theirs?.role === 'starting' && mayPeerBeFormer(state, self))
+    return `${subject} ${has}, but without its vote file it cannot tell whether ${other} has later calls in another folder; start ${other} and the witness with the folders that they last had, or stop ${other} and force ${subject}, which gives up such calls`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
   const mayVote = theirs?.ballot && !('hasGivenWay' in (theirs.stored ?? {}))
   if (needsVote(state, self) && !isPeerActive && !mayVote)
@@ -341,7 +331,8 @@ function otherHistoryReason(state: StartingState, self: MemberId): string | unde
 
 function hasFormerPeer(state: StartingState, self: MemberId): boolean {
   const { role, isBlank, epoch = 0 } = state.peer?.presence ?? {}
-  return role === 'starting' && !isBlank && epoch < foldersOf(state)[peerOf(self)]
+  const hasLog = role === 'starting' && !isBlank
+  return hasLog && mayKeepTwoCopies(state) && epoch < foldersOf(state)[peerOf(self)]
 }
 
 function lacksProofOfPrimary(state: StartingState): boolean {

@@ -11,6 +11,7 @@ import type { Assembly } from '../assembly/assembly.js'
 import { witnessNamed } from '../config/arbiter.js'
 import type { Config } from '../config/index.js'
 import { arbiterRecord } from '../core/claims.js'
+import { mayKeepTwoCopies } from '../core/cold-start.js'
 import type { State as CoreState } from '../core/state.js'
 import { memberFiles } from '../files/disk.js'
 import { ensureDurableFolder } from '../files/own-folder.js'
@@ -68,7 +69,7 @@ export class Arbitration<State> {
 
   get problems(): ProblemMessages {
     const { votes, runtime } = this.#assembly
-    const failure = runtime.config.hasTwoCopies && votes?.failure
+    const failure = mayKeepTwoCopies(runtime.state) && votes?.failure
     return {
       ...(failure && {
         'vote-failing': `${failure}; after a restart, this member might not continue without its peer, and joins wait once any party has a new folder. Check the disk`,

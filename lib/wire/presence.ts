@@ -37,7 +37,8 @@
  *
  * As primary, it sets flag 16 at 41 once its peer's folder has joined its history.
  *
- * If its peer has two copies too, a primary or follower sets flag 8 at 41, and has in place of the split brain:
+ * A primary or follower sets flag 8 at 41 if its peer has two copies. One with two copies also does so if its
+ * peer has set that flag. It then has in place of the split brain:
  *
  *     96 3 × u48 folder epochs   114 u48 last epoch of the log that a loading member has brought
  *     flag 32 at 41: the vote file of a loading member had no folder epochs

@@ -58,6 +58,7 @@ import {
   timer,
   twoCopies,
   voter,
+  withTwoCopies,
 } from './two-copies.js'
 
 const log = { epoch: baseEpoch, frames: 50 }
@@ -125,8 +126,8 @@ transition('it then asks in every window', {
 
 const asked = candidate({ election: { windows: 2, checked: log } })
 ignored('it asks only once for the same log', asked, idle, a)
-ignored('a primary has no election windows', primary({ twoCopies }), timer('election'), a)
-ignored('nor has a member without a log', starting({ twoCopies }), timer('election'), a)
+ignored('a primary has no election windows', primary(withTwoCopies), timer('election'), a)
+ignored('nor has a member without a log', starting(withTwoCopies), timer('election'), a)
 ignored('a member with one copy ignores a stored vote', starting(), voteStored(5), a)
 ignored('a forced member does not campaign', candidate({ isForced: true }), timer('ask'), a)
 
@@ -242,7 +243,7 @@ transition('a log that reaches the end of the tail is claimed with that log', {
 })
 
 ignored('a second answer makes no second claim', electing, tailChecked(), a)
-ignored('a primary ignores a late answer', primary({ twoCopies }), tailChecked(), a)
+ignored('a primary ignores a late answer', primary(withTwoCopies), tailChecked(), a)
 
 t.test('a later tail is fetched first, and the new log is checked again', async (t) => {
   for (const end of [
@@ -279,9 +280,10 @@ const partial = (frames) => ({
 })
 const laterTail = tailChecked({ end: { epoch: 101, frames: 52 } })
 const salvaging = (over = {}) =>
-  new Core(a, starting({ stored: unusable(), twoCopies, kept: formerRecord, ...over })).apply(
-    ...[force, partial(50), read],
-  )
+  new Core(
+    a,
+    starting({ stored: unusable(), ...withTwoCopies, kept: formerRecord, ...over }),
+  ).apply(...[force, partial(50), read])
 
 t.test('a salvaged log fetches the tail, and then continues by the same force', async (t) => {
   for (const over of [{}, { peer: peer(voter(shorter)) }]) {
@@ -291,8 +293,11 @@ t.test('a salvaged log fetches the tail, and then continues by the same force', 
     const { purpose, record } = core.state.claim
     t.strictSame([purpose.cause, record.history === history], ['forced', false])
     core.apply({ type: 'granted', claim: record.claim })
-    const noted = { ...twoCopies, folders: record.folders }
-    t.strictSame([core.state.role, core.state.twoCopies], ['primary', noted])
+    const { state } = core
+    t.strictSame(
+      [state.role, state.twoCopies, state.folders],
+      ['primary', twoCopies, record.folders],
+    )
   }
 })
 
@@ -328,7 +333,7 @@ t.test('files that an operator brings after a failed force count', async (t) => 
 })
 
 t.test('a force that its peer overtakes leaves the log unusable', async (t) => {
-  const core = new Core(a, starting({ stored: unusable(), twoCopies, kept: formerRecord }))
+  const core = new Core(a, starting({ stored: unusable(), ...withTwoCopies, kept: formerRecord }))
   core.apply(force, heard(voter(longer)), partial(50))
   t.strictSame([core.state.stored, core.last('claim')], [unusable(), undefined])
 })
@@ -545,7 +550,7 @@ for (const [onA, onB, winner] of [
   })
 }
 
-const inSync = { twoCopies, kept: bothRecord, outage: 'new' } as const
+const inSync = { ...withTwoCopies, kept: bothRecord, outage: 'new' } as const
 const restartedPeer = peer(voter(recovered()))
 const recoveringAgain = [
   roleEmitted(fenced(), starting(), 'peer-lost'),
@@ -577,7 +582,12 @@ t.test('it stays while the witness can decide, or the peer cannot vote', async (
   const paired = (view: PeerView) => primary({ ...inSync, mode: 'paired', peer: view })
   const gone = { renounced: baseEpoch, hasTwoCopies: true } as const
   const cases: Record<string, State> = {
-    'a witness': primary({ twoCopies, kept: bothRecord, mode: 'paired', peer: restartedPeer }),
+    'a witness': primary({
+      ...withTwoCopies,
+      kept: bothRecord,
+      mode: 'paired',
+      peer: restartedPeer,
+    }),
     unreachable: paired({ ...restartedPeer, condition: 'unreachable' }),
     hung: paired({ ...restartedPeer, hungIn: 7 }),
     'one copy': paired(peer(reporting(recovered()))),
@@ -590,9 +600,9 @@ t.test('it stays while the witness can decide, or the peer cannot vote', async (
 })
 
 t.test('a fenced member starts again, unless it is halted or forced', async (t) => {
-  t.strictSame(actions(fenced({ twoCopies }), timer('ask')), recoveringAgain)
-  t.strictSame(actions(fenced({ twoCopies, isHalted: true }), timer('ask')), [])
-  t.strictSame(actions(fenced({ twoCopies, isForced: true }), timer('ask')), [])
+  t.strictSame(actions(fenced(withTwoCopies), timer('ask')), recoveringAgain)
+  t.strictSame(actions(fenced({ ...withTwoCopies, isHalted: true }), timer('ask')), [])
+  t.strictSame(actions(fenced({ ...withTwoCopies, isForced: true }), timer('ask')), [])
 })
 
 t.test('a member that has yielded waits four more start windows, once', async (t) => {

@@ -34,6 +34,7 @@ import {
   tailChecked,
   twoCopies,
   voter,
+  withTwoCopies,
 } from './two-copies.js'
 
 const hasTwoCopies = true
@@ -46,32 +47,28 @@ const leader = (over = {}) =>
   primaryPresence({ mode: 'solo', inSync: undefined, hasTwoCopies, folders, ...over })
 const solo = (said, over = {}) =>
   primary({
-    ...{ twoCopies, diskEpoch: baseEpoch, kept: ownRecord, mirror: undefined },
+    ...{ ...withTwoCopies, diskEpoch: baseEpoch, kept: ownRecord, mirror: undefined },
     ...{ peer: peer(said), ...over },
   })
 const knowing = (more) => {
   const known = { ...folders, ...more }
-  return { ...twoCopies, folders: known, storedFolders: known }
+  return { twoCopies, folders: known, storedFolders: known }
 }
 
 t.test('a joiner with its own log gets the transfer in the same epoch', async (t) => {
   t.strictSame(actions(solo(joiner()), asking), started)
-  t.strictSame(
-    actions(solo(followingPresence({ role: 'loading', logEpoch: baseEpoch })), asking),
-    started,
-    'one copy',
-  )
+  t.strictSame(actions(solo(joiner({ hasTwoCopies: undefined })), asking), started, 'one copy')
   t.strictSame(actions(solo(voter(recovered())), asking), postponed, 'its heartbeat is late')
   const unaware = joiner({ folders: noFolderEpochs })
   t.strictSame(actions(solo(unaware), asking), postponed, 'it lacks the folder epochs')
-  const unstored = solo(joiner(), { twoCopies: { vote: 0, folders } })
+  const unstored = solo(joiner(), { storedFolders: undefined })
   t.strictSame(actions(unstored, asking), postponed, "the primary's disk lacks them")
 })
 
 t.test('a new folder gets it once the witness and both disks have its epoch', async (t) => {
   for (const logEpoch of [0, 99]) {
     const said = joiner({ logEpoch })
-    const core = new Core(a, solo(said, { twoCopies: knowing({ b: 100 }) })).apply(asking)
+    const core = new Core(a, solo(said, knowing({ b: 100 }))).apply(asking)
     const next = { ...folders, b: 103 }
     t.strictSame(core.grant().folders, next)
     t.strictSame(core.last('store-folders').folders, next)
@@ -84,7 +81,7 @@ t.test('a new folder gets it once the witness and both disks have its epoch', as
   const unread = solo(joiner({ logEpoch: 0 }), { kept: undefined })
   t.strictSame(actions(unread, asking), [{ type: 'read-arbiter' }, ...postponed])
   const unnoted = { ...folders, b: 0 }
-  const over = { twoCopies: knowing(unnoted), kept: { ...ownRecord, folders: unnoted } }
+  const over = { ...knowing(unnoted), kept: { ...ownRecord, folders: unnoted } }
   t.equal(
     new Core(a, solo(joiner({ folders: unnoted }), over)).apply(asking).grant().folders.b,
     103,
@@ -97,14 +94,16 @@ t.test('a joiner reports only a log that may count', async (t) => {
   t.equal(reported({}), baseEpoch)
   t.equal(reported({ stored: empty }), 0)
   t.equal(reported({ stored: recovered({ isRestored: true }) }), 0)
-  t.equal(presenceOf(loading({ twoCopies, peer: peer(leader()) }), b).logEpoch, baseEpoch)
+  t.equal(presenceOf(loading({ ...withTwoCopies, peer: peer(leader()) }), b).logEpoch, baseEpoch)
   const later = heard(leader({ epoch: epochOf(103) }))
-  t.equal(decide(standby({ twoCopies }), later, b).state.logEpoch, baseEpoch)
-  t.equal(decide(loading({ twoCopies, logEpoch: 0 }), later, b).state.logEpoch, 0)
+  t.equal(decide(standby(withTwoCopies), later, b).state.logEpoch, baseEpoch)
+  t.equal(decide(loading({ ...withTwoCopies, logEpoch: 0 }), later, b).state.logEpoch, 0)
 })
 
 t.test('a joiner without a vote file is a new folder, but can confirm its primary', async (t) => {
-  const core = new Core(b, candidate({ twoCopies: { vote: 0 } })).apply(heard(leader()))
+  const core = new Core(b, candidate({ folders: undefined, storedFolders: undefined })).apply(
+    heard(leader()),
+  )
   core.apply({ type: 'folders-stored', folders }).apply(heard(leader({ epoch: epochOf(103) })))
   const said = presenceOf(core.state, b)
   t.match(said, { logEpoch: baseEpoch, isFirstJoin: true })
@@ -118,30 +117,30 @@ t.test('a joiner without a vote file is a new folder, but can confirm its primar
 
 t.test('a follower stores what its primary announces, and announces its disk', async (t) => {
   const next = { ...folders, witness: 102 }
-  const core = new Core(b, loading({ twoCopies })).apply(heard(leader({ folders: next })))
+  const core = new Core(b, loading(withTwoCopies)).apply(heard(leader({ folders: next })))
   t.match(core.effects, [{ type: 'store-folders', folders: next }, { type: 'read-arbiter' }])
   t.strictSame(presenceOf(core.state, b).folders, folders)
   core.apply({ type: 'folders-stored', folders: next })
   t.strictSame(core.last('announce').presence.folders, next)
   t.strictSame(actions(core.state, heard(leader({ folders: undefined })), b), [])
   core.apply(heard(primaryPresence({ mode: 'solo', inSync: undefined })))
-  t.strictSame(core.last('store-folders').folders, noFolderEpochs, 'a primary with one copy')
+  t.strictSame(core.state.folders, { ...folders, witness: 0 }, 'a primary with one copy')
   t.strictSame(actions(standby(), { type: 'folders-stored', folders }, b), [])
 })
 
 t.test('each member keeps the later of both values, up to the epoch', async (t) => {
   const known = knowing({ b: 99 })
   const forgetful = { folders: noFolderEpochs }
-  t.strictSame(actions(loading({ twoCopies: known }), heard(leader(forgetful)), b), [])
+  t.strictSame(actions(loading(known), heard(leader(forgetful)), b), [])
   const stores = (state, said, config) => actions(state, heard(said), config).at(0).folders
   t.strictSame(stores(solo(joiner()), joiner({ folders: known.folders }), a), known.folders)
   const ahead = knowing({ a: 999 })
-  t.equal(stores(loading({ twoCopies: ahead }), leader(), b).a, baseEpoch)
+  t.equal(stores(loading(ahead), leader(), b).a, baseEpoch)
   t.equal(stores(solo(joiner()), joiner({ folders: ahead.folders }), a).a, baseEpoch)
 })
 
 t.test('a primary notes its own folder before any transfer', async (t) => {
-  const core = new Core(a, solo(joiner(), { twoCopies: knowing({ a: 0 }), diskEpoch: 99 }))
+  const core = new Core(a, solo(joiner(), { ...knowing({ a: 0 }), diskEpoch: 99 }))
   t.strictSame(actions(core.state, asking), postponed)
   core.apply({ type: 'stored', epoch: baseEpoch })
   t.equal(core.last('store-folders').folders.a, baseEpoch)
@@ -158,7 +157,7 @@ t.test('a force makes the folder a new one', async (t) => {
 t.test('a log on a volume that is mounted later comes with its vote file', async (t) => {
   const core = new Core(a).start(empty).apply({ type: 'disk-changed' })
   core.apply({ type: 'recovered', stored: recovered(), voteFile: { vote: 103, folders } })
-  t.match(core.state, { highest: 103, twoCopies: { vote: 103, folders } })
+  t.match(core.state, { highest: 103, twoCopies: { vote: 103 }, folders })
   const salvaged = { kind: 'unusable' }
   const from = candidate({ stored: { kind: 'recovering' }, twoCopies: { ...twoCopies, salvaged } })
   const stored = recovered({ isSalvaged: true })
@@ -187,7 +186,7 @@ t.test('the echo of a former folder restores no record', async (t) => {
   const repair = { nonce: 9, found: undefined, epoch: baseEpoch }
   const said = joiner({ logEpoch: 99, repairNonce: 9 })
   const begins = (over) =>
-    actions(solo(said, { twoCopies: knowing({ b: 100 }), repair, ...over }), idle).length > 0
+    actions(solo(said, { ...knowing({ b: 100 }), repair, ...over }), idle).length > 0
   t.notOk(begins({}))
   t.ok(begins({ admitted: other }))
 })
@@ -205,7 +204,7 @@ t.test("a peer's former folder counts as empty, also after a restart", async (t)
   t.match(seen(recovered()), { stored: empty, ballot: undefined })
   t.ok(seen(recovered({ epoch: epochOf(103) })).ballot)
   t.ok(seen(recovered({ isRestored: true })).stored.isRestored)
-  const waiting = candidate({ twoCopies: knowing({ b: 103 }), outage: 'new' })
+  const waiting = candidate({ ...knowing({ b: 103 }), outage: 'new' })
   const { state } = decide(waiting, heard(voter(recovered())), a)
   t.match(coldStartReason(state, 'a'), /member b has files from before .* start the witness/)
 })
@@ -235,8 +234,8 @@ t.test('nor does it claim after a comparison of the disks', async (t) => {
 
 t.test('heartbeats carry the folder epochs only to a peer with two copies', async (t) => {
   const known = knowing({ a: 2 ** 48 - 1, b: 2 ** 47 })
-  const joining = loading({ twoCopies: known, logEpoch: 2 ** 48 - 2, peer: peer(leader()) })
-  for (const state of [joining, solo(joiner(), { twoCopies: known })]) {
+  const joining = loading({ ...known, logEpoch: 2 ** 48 - 2, peer: peer(leader()) })
+  for (const state of [joining, solo(joiner(), known)]) {
     const said = presenceOf(state, a)
     t.strictSame(said.folders, known.folders)
     t.strictSame(decodePresence(encodePresence(said)), said)
@@ -248,22 +247,22 @@ t.test('only a new folder waits for the repair of a damaged vote file', async (t
   const damaged = (logEpoch) => joiner({ folders: lostFolderEpochs, logEpoch })
   t.strictSame(actions(solo(damaged(baseEpoch)), asking), started)
   t.strictSame(actions(solo(damaged(0), { admitted: other }), asking), postponed)
-  const beside = solo(damaged(baseEpoch), { twoCopies: knowing({ witness: 102 }) })
+  const beside = solo(damaged(baseEpoch), { ...knowing({ witness: 102 }) })
   t.strictSame(actions(beside, asking), postponed, 'the witness has a later folder than its log')
 })
 
 t.test('without its vote file, a member counts no peer that may be a former one', async (t) => {
-  const lost = { ...knowing(lostFolderEpochs), formerWitness: 'none' }
+  const lost = { ...knowing(lostFolderEpochs), twoCopies: { ...twoCopies, formerWitness: 'none' } }
   const proposes = (epoch, over) => {
     const said = voter(recovered({ epoch: epochOf(epoch), frames: 9 }))
-    const from = candidate({ twoCopies: lost, peer: peer(said), ...over })
+    const from = candidate({ ...lost, peer: peer(said), ...over })
     return actions(from, idle).some(({ type }) => type === 'store-vote')
   }
   const unread = { kept: undefined, outage: 'new' }
   t.ok(proposes(baseEpoch, unread))
   t.notOk(proposes(99, unread))
   const earlier = peer(voter(recovered({ epoch: epochOf(99) })))
-  const waiting = candidate({ twoCopies: lost, peer: earlier, ...unread })
+  const waiting = candidate({ ...lost, peer: earlier, ...unread })
   t.match(
     coldStartReason(waiting, 'a'),
     /without its vote file .* start member b and the witness .* force member a, which gives up such calls/,
@@ -279,16 +278,17 @@ t.test('an election gives a member without its vote file the folder epochs', asy
   const elected = (own, witnessEpoch, over = {}) => {
     const said = voter(recovered({ frames: 9 }), vote)
     const from = candidate({
-      twoCopies: { ...own, vote, formerWitness: 'none' },
+      ...own,
+      twoCopies: { ...own.twoCopies, vote, formerWitness: 'none' },
       peer: peer({ ...said, ballot: { ...said.ballot, witnessEpoch } }),
       ...{ highest: vote, election: { windows: 2, vote }, ...over },
     })
-    const { role, twoCopies, kept } = decide(from, idle, a).state
-    return [role, twoCopies.folders.b, twoCopies.folders.witness, kept !== undefined]
+    const { role, folders, kept } = decide(from, idle, a).state
+    return [role, folders.b, folders.witness, kept !== undefined]
   }
   const unread = { kept: undefined }
   const oneCopy = (epoch) => ({ kept: { ...formerRecord, epoch, folders: undefined } })
-  for (const own of [{}, knowing(lostFolderEpochs)]) {
+  for (const own of [{ folders: undefined }, knowing(lostFolderEpochs)]) {
     t.strictSame(elected(own, baseEpoch), ['primary', 1, baseEpoch, true])
     t.strictSame(elected(own, 102), ['primary', 1, 102, false], 'a former record')
     t.strictSame(elected(own, 102, unread), ['primary', 0, 102, false])
@@ -298,17 +298,18 @@ t.test('an election gives a member without its vote file the folder epochs', asy
     t.strictSame(elected(own, 0, oneCopy(baseEpoch)), ['primary', 0, baseEpoch, true], 'turned on')
     t.strictSame(elected(own, 0, oneCopy(99)), ['primary', baseEpoch, 2_001, false])
   }
-  t.strictSame(elected(twoCopies, 102), ['primary', 1, baseEpoch, true], 'it has its file')
+  t.strictSame(elected(withTwoCopies, 100), ['primary', 1, baseEpoch, true], 'it has its file')
+  t.strictSame(elected(withTwoCopies, 102), ['primary', 1, 102, false], 'it has missed a value')
 })
 
 t.test(
   'a standby with a damaged vote file uses no tail until it has the folder epochs',
   async (t) => {
-    const lost = { ...knowing(lostFolderEpochs), formerWitness: 'none' }
-    const core = new Core(
-      b,
-      standby({ twoCopies: lost, peer: peer(leader({ folders: undefined })) }),
-    )
+    const lost = {
+      ...knowing(lostFolderEpochs),
+      twoCopies: { ...twoCopies, formerWitness: 'none' },
+    }
+    const core = new Core(b, standby({ ...lost, peer: peer(leader({ folders: undefined })) }))
     t.equal(core.apply(idle).last('store-witness'), undefined)
     core.apply(heard(leader({ mode: 'paired', inSync: b.incarnation })))
     core.apply({ type: 'folders-stored', folders })

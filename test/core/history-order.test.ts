@@ -20,7 +20,17 @@ import {
   primaryPresence,
   standby,
 } from './states.js'
-import { a, actions, b, candidate, formerRecord, idle, twoCopies, voter } from './two-copies.js'
+import {
+  a,
+  actions,
+  b,
+  candidate,
+  formerRecord,
+  idle,
+  twoCopies,
+  voter,
+  withTwoCopies,
+} from './two-copies.js'
 
 const sharing = (sharedHistory) => ({ ...twoCopies, sharedHistory })
 const rival = (epoch: number, over = {}) => ({
@@ -97,7 +107,7 @@ t.test("a force is no grant for the member's former log", async (t) => {
 })
 
 t.test('a log of another history joins as a new folder once the peer has joined', async (t) => {
-  const said = presenceOf(primary({ twoCopies, mode: 'solo' }), a)
+  const said = presenceOf(primary({ ...withTwoCopies, mode: 'solo' }), a)
   t.equal(decodePresence(encodePresence(said)).isHistoryShared, true)
   t.notOk(presenceOf(primary({ twoCopies: sharing(otherHistory) }), a).isHistoryShared)
   const stored = recovered({ history: otherHistory })

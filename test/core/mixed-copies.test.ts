@@ -1,7 +1,6 @@
 /** A lost record while only one member has two copies (docs/PROTOCOL.md#restoring-a-lost-record). */
 
 import t from 'tap'
-import { hasPeerOlderFolder } from '#lib/core/cold-start.js'
 import { presenceOf } from '#lib/core/presence.js'
 import { primaryPeer } from '#lib/core/transition.js'
 import { coldStartReason, readinessOf } from '#lib/health/readiness.js'
@@ -21,6 +20,7 @@ import {
   baseEpoch,
   decide,
   followingPresence,
+  frozen,
   heard,
   history,
   loading,
@@ -32,7 +32,19 @@ import {
   standby,
   starting,
 } from './states.js'
-import { a, b, bothRecord, candidate, formerRecord, ownRecord, twoCopies } from './two-copies.js'
+import {
+  a,
+  actions,
+  b,
+  bothRecord,
+  candidate,
+  folders,
+  formerRecord,
+  idle,
+  ownRecord,
+  twoCopies,
+  withTwoCopies,
+} from './two-copies.js'
 
 const ids = ['a', 'b'] as const
 const [plainA, plainB] = ids.map((id) => withStorage(id, { hasArbiter: true }))
@@ -58,7 +70,7 @@ t.test('a joiner with one copy echoes the nonce with the epoch of its log', asyn
 
 t.test('a solo primary restores the record after that echo, unless the log is empty', async (t) => {
   const claimAfter = (logEpoch) => {
-    const core = new Core(a, primary({ twoCopies, kept: ownRecord })).apply(lost(ownRecord))
+    const core = new Core(a, primary({ ...withTwoCopies, kept: ownRecord })).apply(lost(ownRecord))
     const echo = { repairNonce: core.state.repair.nonce, folders: noFolderEpochs, logEpoch }
     return core.apply(heard(followingPresence({ role: 'loading', ...echo }))).last('claim')
   }
@@ -66,21 +78,87 @@ t.test('a solo primary restores the record after that echo, unless the log is em
   t.equal(claimAfter(0), undefined)
 })
 
-t.test('a joiner with one copy and a new folder gets the state only after a claim', async (t) => {
-  const asked = { type: 'load-asked', incarnation: other } as const
-  const joining = (logEpoch, over = {}) => {
-    const view = peer(followingPresence({ role: 'loading', logEpoch }))
-    return new Core(a, primary({ twoCopies, kept: ownRecord, peer: view, ...over })).apply(asked)
+const asked = { type: 'load-asked', incarnation: other } as const
+const isServed = (core) => core.last('start-transfer') !== undefined
+const noted = { folders, storedFolders: folders }
+const ofMembers = { ...folders, witness: 0 }
+const oneCopyPrimary = { folders: ofMembers, storedFolders: ofMembers }
+const joiner = (over = {}) => followingPresence({ role: 'loading', logEpoch: baseEpoch, ...over })
+
+for (const [copies, config, own, said] of [
+  [2, a, withTwoCopies, {}],
+  [1, plainA, oneCopyPrimary, { hasTwoCopies: true }],
+]) {
+  t.test(`a primary with copies: ${copies} admits a new folder by a claim`, async (t) => {
+    const joining = (logEpoch, over = {}) => {
+      const view = peer(joiner({ ...said, folders: own.folders, logEpoch }))
+      return new Core(config, primary({ ...own, kept: ownRecord, peer: view, ...over })).apply(
+        asked,
+      )
+    }
+    t.ok(isServed(joining(baseEpoch)))
+    t.notOk(isServed(joining(undefined)), 'before its heartbeat')
+    t.notOk(isServed(joining(0, { kept: 'lost' })))
+    const core = joining(0)
+    const next = { ...own.folders, b: core.grant().epoch }
+    t.strictSame([core.state.epoch, core.last('store-folders').folders], [103, next])
+    t.notOk(isServed(core.apply({ type: 'folders-stored', folders: next }, asked)))
+    const echo = joiner({ ...said, folders: next, logEpoch: 0, epoch: epochOf(103) })
+    t.ok(isServed(core.apply(heard(echo), asked)))
+  })
+}
+
+t.test('a primary with one copy does not wait for a disk that it lacks', async (t) => {
+  const said = joiner({ hasTwoCopies: true, folders: noFolderEpochs })
+  const failed = { type: 'disk-failed' } as const
+  const admit = (config, ...events) => {
+    const from = primary({ kept: ownRecord, peer: peer(said), mirror: undefined })
+    const core = new Core(config, from).apply(...events, asked)
+    if (core.state.claim) core.grant()
+    const { folders } = presenceOf(core.state, config)
+    return core.apply(heard({ ...said, folders }), asked)
   }
-  const isServed = (core) => core.last('start-transfer') !== undefined
-  t.ok(isServed(joining(baseEpoch)))
-  t.ok(isServed(joining(0, { twoCopies: { ...twoCopies, isWaived: true } })), 'after a force')
-  t.notOk(isServed(joining(undefined)), 'before its heartbeat')
-  t.notOk(isServed(joining(0, { kept: 'lost' })))
-  const core = joining(0, { twoCopies: { ...twoCopies, folders: noFolderEpochs } })
-  t.notOk(isServed(core))
-  t.equal(core.grant().folders.b, 103)
-  t.ok(isServed(core.apply(asked)))
+  t.notOk(isServed(admit(plainA)))
+  t.ok(isServed(admit(plainA, failed)))
+  t.ok(isServed(admit({ ...plainA, hasStorage: false })))
+  const beside = primary({ peer: peer(joiner()) })
+  t.equal(decide(beside, failed, plainA).state, frozen(beside), 'both have one copy')
+})
+
+t.test('a member announces the folder epochs only to a peer that can read them', async (t) => {
+  const announced = (own, said) =>
+    presenceOf(primary({ ...noted, ...own, peer: peer(joiner(said)) }), a).folders
+  t.strictSame(announced({}, { hasTwoCopies: true }), folders)
+  t.strictSame(announced({ twoCopies }, { folders }), folders)
+  t.equal(announced({ twoCopies }, {}), undefined)
+  t.equal(announced({}, { folders }), undefined)
+})
+
+t.test('members that both have one copy forget the folder epochs', async (t) => {
+  const after = (state, config = plainA) => decide(state, idle, config).state.folders
+  t.strictSame(after(primary({ ...noted, mirror: undefined, peer: undefined })), folders)
+  t.strictSame(after(primary({ ...noted, mirror: other })), noFolderEpochs)
+  t.strictSame(after(loading(noted), plainB), noFolderEpochs)
+  t.strictSame(after(standby({ ...noted, peer: peer(leader()) }), plainB), folders)
+  t.strictSame(actions(standby(), idle, plainB), [], 'without them, they write nothing')
+})
+
+t.test('a force gives a folder epoch only to a member that has them', async (t) => {
+  const forced = (over) => {
+    const core = new Core(plainA, starting({ stored: recovered(), phase: 'waiting', ...over }))
+    core.apply({ type: 'force-asked' }, { type: 'kept', kept: formerRecord }).grant()
+    return core.state
+  }
+  const { folders: own, epoch } = forced(noted)
+  t.equal(own.a, epoch)
+  t.equal(forced({}).folders, undefined)
+})
+
+t.test('a log of another history does not count beside a primary with one copy', async (t) => {
+  const said = heard(leader({ hasTwoCopies: undefined, folders: ofMembers }))
+  const reported = (stored) => presenceOf(decide(candidate({ stored }), said, b).state, b).logEpoch
+  t.equal(reported(recovered()), baseEpoch)
+  t.equal(reported(recovered({ history: otherHistory })), 0)
 })
 
 t.test(
@@ -103,12 +181,12 @@ t.test('a member in sync steps down once its peer has left with its own log', as
   const newest = { ...bothRecord, inSync: ids.map((member) => ({ member, incarnation: other })) }
   const roleAfter = (state, config) => decide(state, lost(newest), config).state.role
   const beside = (said, over = {}) => ({ kept: 'lost', peer: peer(said, over) })
-  const paired = (...view) => primary({ mode: 'paired', twoCopies, ...beside(...view) })
+  const paired = (...view) => primary({ mode: 'paired', ...withTwoCopies, ...beside(...view) })
   const restarted = reporting(recovered())
   t.equal(roleAfter(paired(restarted), a), 'starting')
   const steppedDown = followingPresence({ role: 'loading', renounced: baseEpoch })
   t.equal(roleAfter(paired(steppedDown), a), 'starting')
-  t.equal(roleAfter(standby({ twoCopies, ...beside(restarted) }), b), 'starting')
+  t.equal(roleAfter(standby({ ...withTwoCopies, ...beside(restarted) }), b), 'starting')
   t.equal(roleAfter(standby(beside({ ...restarted, hasTwoCopies: true })), plainB), 'starting')
   t.equal(roleAfter(standby(beside(restarted)), plainB), 'standby', 'both have one copy')
   for (const [name, ...view] of [
@@ -122,22 +200,21 @@ t.test('a member in sync steps down once its peer has left with its own log', as
     t.equal(roleAfter(paired(...view), a), 'primary', name)
 })
 
-t.test('a restarted peer must have the log that was in sync', async (t) => {
-  const stepsDown = (over, newest = bothRecord, config = plainA) => {
-    const said = { ...reporting(recovered(over)), hasTwoCopies: config === plainA }
-    const view = peer(said, { incarnation: newborn })
-    const own = { kept: 'lost', peer: view, ...(config === a && { twoCopies }) }
-    const state = primary({ mode: 'paired', ...own })
-    return decide(state, lost(newest), config).state.role === 'starting'
+t.test('it does not step down for a log below the folder epoch', async (t) => {
+  for (const [config, own, said] of [
+    [a, { twoCopies }, {}],
+    [plainA, {}, { hasTwoCopies: true }],
+  ]) {
+    const stepsDown = (over) => {
+      const known = { ...own, folders: { ...folders, b: 99 }, kept: 'lost' }
+      const restarted = heard({ ...reporting(recovered(over)), ...said }, 0n, newborn)
+      const core = new Core(config, primary({ mode: 'paired', ...known }))
+      return core.apply(restarted, lost(bothRecord)).state.role === 'starting'
+    }
+    t.ok(stepsDown({ epoch: epochOf(99) }), 'a log from before a switchover')
+    t.ok(stepsDown({ epoch: epochOf(1_002), history: otherHistory }), 'a forced peer')
+    t.notOk(stepsDown({ epoch: epochOf(97) }))
   }
-  const areAccepted = true
-  t.ok(stepsDown({ areAccepted }))
-  t.ok(stepsDown({ epoch: epochOf(102) }))
-  t.ok(stepsDown({ areAccepted }, { ...bothRecord, epoch: epochOf(102) }), 'a cancelled switchover')
-  t.notOk(stepsDown({}), 'the log of a joiner')
-  t.ok(stepsDown({}, bothRecord, a), 'to which a primary with two copies has given an epoch')
-  t.notOk(stepsDown({ areAccepted, epoch: epochOf(99) }))
-  t.notOk(stepsDown({ areAccepted, history: otherHistory }))
 })
 
 for (const [copies, config, state, said] of [
@@ -177,32 +254,24 @@ t.test('the status says why a joiner with one copy and no log waits', async (t) 
     const view = peer(followingPresence({ role: 'loading', logEpoch }))
     const conditions = { isArbiterUnreachable: true }
     return [
-      readinessOf(loading({ logEpoch, isFirstJoin: true, peer: peer(leader()) }), 'b', conditions),
-      readinessOf(primary({ twoCopies, peer: view }), 'a', conditions),
+      readinessOf(loading({ ...noted, logEpoch, peer: peer(leader()) }), 'b', conditions),
+      readinessOf(primary({ ...withTwoCopies, peer: view }), 'a', conditions),
     ].map(({ because }) => because)
   }
   for (const reason of reasons(0)) t.match(reason, /cannot join while the witness is unreachable/)
   for (const reason of reasons(baseEpoch)) t.match(reason, /is receiving the state/)
 })
 
-t.test(
-  'beside an empty witness, the winner waits for the folder that it was paired with',
-  async (t) => {
-    const start = (stored, over = {}, said = { hasTwoCopies: true }) => {
-      const state = starting({ stored: recovered(), record: bothRecord, kept: 'nothing', ...over })
-      return new Core(plainA, state).apply(heard({ ...reporting(stored), ...said }, 0n, newborn))
-    }
-    const former = recovered({ epoch: epochOf(99), areAccepted: true })
-    const waiting = start(former)
-    t.notOk(waiting.last('claim'))
-    t.match(coldStartReason(waiting.state, 'a'), /without the witness's record it cannot tell/)
-    t.notOk(
-      hasPeerOlderFolder({ ...waiting.state, stored: empty }, 'a'),
-      'without a log of its own',
-    )
-    t.ok(start(recovered({ areAccepted: true })).last('claim'))
-    t.ok(start(former, { record: ownRecord }).last('claim'), 'after it has run alone')
-    t.ok(start(former, { kept: formerRecord }).last('claim'), 'with a record')
-    t.ok(start(former, {}, {}).last('claim'), 'both have one copy')
-  },
-)
+t.test('beside an empty witness, a winner with one copy waits for the later folder', async (t) => {
+  const start = (epoch, said = { hasTwoCopies: true }) => {
+    const known = { folders: { ...folders, b: 99 }, kept: 'nothing' }
+    const presence = { ...reporting(recovered({ epoch })), ...said }
+    const core = new Core(plainA, starting({ stored: recovered(), ...known }))
+    return core.apply(heard(presence, 0n, newborn))
+  }
+  const waiting = start(97)
+  t.notOk(waiting.last('claim'))
+  t.match(coldStartReason(waiting.state, 'a'), /b has files from before its storage folder/)
+  t.ok(start(99).last('claim'))
+  t.ok(start(97, {}).last('claim'), 'both have one copy')
+})

@@ -30,6 +30,7 @@ import {
   timer,
   twoCopies,
   voter,
+  withTwoCopies,
 } from './two-copies.js'
 
 const moved = { ...twoCopies, formerWitness: 'witness x:1' }
@@ -148,7 +149,7 @@ t.test('its own grant of a new history does not make a member wait', async (t) =
 })
 
 t.test('a solo primary whose record is lost needs only one force', async (t) => {
-  const core = new Core(a, primary({ twoCopies, kept: ownRecord }))
+  const core = new Core(a, primary({ ...withTwoCopies, kept: ownRecord }))
   core.apply({ type: 'record-lost', found: undefined, newest: ownRecord }, force)
   t.match(core.state, { role: 'primary', twoCopies: { isWaived: true } })
   t.equal(core.state.epoch, 1_001, 'above any epoch that the record may have had')

@@ -43,7 +43,7 @@ import {
   starting,
   stopped,
 } from './states.js'
-import { bothRecord, candidate, tailChecked, twoCopies, voter } from './two-copies.js'
+import { bothRecord, candidate, tailChecked, voter, withTwoCopies } from './two-copies.js'
 
 const maxEpoch = epochOf(Number.MAX_SAFE_INTEGER)
 const otherHistory = historyId('f'.repeat(32))
@@ -239,7 +239,7 @@ for (const [member, states] of [
     // A heartbeat raises `highest`, or is dropped if its epoch is too large.
     const connected = states.flatMap((state) => {
       const highest = epochOf(Math.max(state.highest, state.peer?.presence.epoch ?? 0))
-      return highest === maxEpoch ? [] : [{ ...state, highest, kept: bothRecord, twoCopies }]
+      return highest === maxEpoch ? [] : [{ ...state, highest, kept: bothRecord, ...withTwoCopies }]
     })
     const cutOff = connected.map((state) => ({ ...state, outage: 'new' }) as const)
     decideAll(t as Tap, [...connected, ...cutOff], { ...configOf(member), ...mode })

@@ -49,6 +49,7 @@ import {
   timer,
   twoCopies,
   voter,
+  withTwoCopies,
 } from './two-copies.js'
 
 const waived = { ...twoCopies, isWaived: true } as const
@@ -57,13 +58,13 @@ const follower = (over: Partial<Presence> = {}) =>
   followingPresence({ role: 'loading', hasTwoCopies, ...over })
 const leader = (over: Partial<Presence> = {}) =>
   primaryPresence({ mode: 'solo', inSync: undefined, hasTwoCopies, ...over })
-const onDisk = { twoCopies, diskEpoch: baseEpoch }
+const onDisk = { ...withTwoCopies, diskEpoch: baseEpoch }
 const solo = (over: Partial<PrimaryState> = {}) =>
   primary({ ...onDisk, kept: ownRecord, peer: peer(follower()), ...over })
 const paired = (over: Partial<PrimaryState> = {}) =>
   solo({ mode: 'paired', kept: bothRecord, peer: peer(follower({ role: 'standby' })), ...over })
 const joining = (over: Partial<LoadingState> = {}) =>
-  loading({ twoCopies, peer: peer(leader()), ...over })
+  loading({ ...withTwoCopies, peer: peer(leader()), ...over })
 const lostPeer = peer(follower({ role: 'standby' }), { condition: 'unreachable' })
 const withoutTail = claimId(entropy, baseEpoch)
 const waive = (isWaived: boolean) => ({ type: 'waive-copy', isWaived })
@@ -284,7 +285,11 @@ t.test("a follower echoes its primary's nonce only if it lacks the record too", 
   for (const over of silent) t.equal(echo(over), undefined)
 })
 
-const besideOneCopy = { twoCopies: { vote: twoCopies.vote }, peer: peer(primaryPresence()) }
+const besideOneCopy = {
+  folders: undefined,
+  twoCopies: { vote: twoCopies.vote },
+  peer: peer(primaryPresence()),
+}
 const hung: CoreInput = { type: 'hung', incarnation: other, frameNo: 0 }
 
 t.test('a loading member leaves a primary that stays hung', async (t) => {
@@ -312,13 +317,13 @@ t.test('a starting member follows a hung primary once that recovers', async (t) 
 
 t.test('a member does not follow a primary that it may have replaced', async (t) => {
   const later = epochOf(102)
-  const blank = (kept) => starting({ twoCopies, stored: empty, kept })
+  const blank = (kept) => starting({ ...withTwoCopies, stored: empty, kept })
   const backup = recovered({ isRestored: true })
   const cases: readonly (readonly [string, State, boolean])[] = [
     ['a log of the same epoch', candidate(), true],
     ['a later log', candidate({ stored: recovered({ epoch: later }) }), false],
-    ['a state of the same epoch', fenced({ twoCopies }), true],
-    ['a later state', fenced({ twoCopies, epoch: later }), false],
+    ['a state of the same epoch', fenced(withTwoCopies), true],
+    ['a later state', fenced({ ...withTwoCopies, epoch: later }), false],
     ['an empty disk, before the record is read', blank(undefined), false],
     ['with no record', blank('nothing'), false],
     ['with a lost record', blank('lost'), false],
@@ -340,7 +345,7 @@ t.test('a member does not follow a primary that it may have replaced', async (t)
 t.test('a log that is behind the records is kept, because the tail may continue it', async (t) => {
   const diskEpoch = epochOf(103)
   const kept = { ...formerRecord, epoch: diskEpoch, claim: claimId(1n, diskEpoch, true) }
-  const from = starting({ twoCopies, stored: recovering, record: kept, kept, diskEpoch })
+  const from = starting({ ...withTwoCopies, stored: recovering, record: kept, kept, diskEpoch })
   const { state } = decide(from, { type: 'recovered', stored: recovered() }, a)
   t.strictSame(presenceOf(state, a).stored, recovered())
   t.equal(lacksRecordedState(state, a), false)

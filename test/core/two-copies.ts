@@ -22,12 +22,8 @@ export const a: CoreConfig = withStorage('a', mode)
 export const b: CoreConfig = withStorage('b', mode)
 /** No folder has been replaced since the pair began. */
 export const folders = { a: 1, b: 1, witness: baseEpoch }
-export const twoCopies: TwoCopies = {
-  vote: noEpoch,
-  folders,
-  storedFolders: folders,
-  sharedHistory: history,
-}
+export const twoCopies: TwoCopies = { vote: noEpoch, sharedHistory: history }
+export const withTwoCopies = { twoCopies, folders, storedFolders: folders }
 
 export const tailClaim: bigint = claimId(1n, baseEpoch, true)
 /** Names both running members. */
@@ -58,7 +54,7 @@ export function tailChecked(over: Partial<TailState> = {}): CoreInput {
 /** A starting member that has recovered its log and listened for a start window. */
 export function candidate(over: Partial<StartingState> = {}): StartingState {
   const known = { stored: recovered(), highest: baseEpoch, kept: formerRecord }
-  return starting({ ...known, twoCopies, election: { windows: 2 }, ...over })
+  return starting({ ...known, ...withTwoCopies, election: { windows: 2 }, ...over })
 }
 
 /** The heartbeat of a starting peer that can vote. */

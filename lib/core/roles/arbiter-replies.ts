@@ -32,6 +32,7 @@ import {
 } from './force.js'
 import { isPairOlder } from './give-way.js'
 import { hasForeignRecord } from './new-arbiter.js'
+import { onAdmitted } from './new-folders.js'
 import { claimPair, pair } from './pairing.js'
 import { claimSolo, goSolo, onStandbyLost, reopen, stepDownAndFence } from './primary.js'
 import {
@@ -136,13 +137,14 @@ function useGrant(
       return state.role === 'fenced'
         ? resumeAsPrimary(state, config, 'takeover', record.epoch)
         : undefined
-    case 'go-solo':
+    case 'go-solo': {
       if (state.role !== 'primary') return undefined
       if (state.mode === 'paired') return chain(goSolo(state, config, record.epoch), reopen)
       if (record.epoch <= state.epoch) return undefined
-      if (purpose.admits)
-        return goSolo({ ...state, admitted: purpose.admits }, config, record.epoch)
-      return goSolo(purpose.isWaived ? withWaiver(state) : state, config, record.epoch)
+      const { isWaived, admits } = purpose
+      const solo = goSolo(isWaived ? withWaiver(state) : state, config, record.epoch)
+      return admits ? chain(solo, (next) => onAdmitted(next, admits, config)) : solo
+    }
     case 'record-solo':
       return undefined
     case 'retire':

@@ -176,7 +176,9 @@ export function beginForced(
       : beginAsFirst(state, record, config, 'forced')
   // The operator may have preferred a backup or a former folder to the member's last one.
   return chain(begun, (next) =>
-    storeFolders(next, { ...foldersOf(next), [config.self]: record.epoch }),
+    next.twoCopies || next.folders
+      ? storeFolders(next, { ...foldersOf(next), [config.self]: record.epoch })
+      : stay(next),
   )
 }
 

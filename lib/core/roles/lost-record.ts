@@ -11,13 +11,7 @@
 
 import { epochOf } from '../../util/branded.js'
 import { claim, isSuperseded, needsSecondDisk, partnerOf, withLostRecord } from '../claims.js'
-import {
-  compareStored,
-  hasMixedCopies,
-  hasPeerOlderFolder,
-  isOwnLog,
-  mayKeepTwoCopies,
-} from '../cold-start.js'
+import { compareStored, isOwnLog, mayKeepTwoCopies } from '../cold-start.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { foldersOf } from '../former-folders.js'
@@ -48,7 +42,7 @@ export function onRecordLost(
 ): Transition<State> {
   if (state.claim !== undefined) return stay(state)
   return chain(noteLoss(state, event, config), (next) => {
-    if (!mustCompareDisks(next, event.newest, config)) return stay(next)
+    if (!mustCompareDisks(next, config)) return stay(next)
     return next.role === 'starting'
       ? restoreAsWinner(next, event, config)
       : leaveEpoch(next, config)
@@ -70,13 +64,12 @@ function noteLoss(state: State, event: RecordLost, config: CoreConfig): Transiti
   return needsEcho ? beginRepair(state, lost, event) : restoreAlone(state, lost, event, config)
 }
 
-/** Whether only one member has two copies, and the peer's disk can show what has followed `newest`. */
-function mustCompareDisks(state: State, newest: ArbiterRecord, config: CoreConfig): boolean {
-  const { peer } = state
-  if (peer?.condition !== 'alive' || !hasMixedCopies(state)) return false
-  const { settings, stored } = peer.presence
-  if (settings !== config.settings || (stored && !isOwnLog(stored))) return false
-  return !hasPeerOlderFolder(state, config.self, newest)
+/** Whether only one member has two copies, and the peer's disk can show what has followed the lost record. */
+function mustCompareDisks({ peer, twoCopies }: State, config: CoreConfig): boolean {
+  if (peer?.condition !== 'alive') return false
+  const { settings, stored, hasTwoCopies } = peer.presence
+  const isMixed = (twoCopies !== undefined) !== (hasTwoCopies === true)
+  return isMixed && settings === config.settings && (stored === undefined || isOwnLog(stored))
 }
 
 /** Claims what a restarted member would claim from an empty witness, unless the lost record refutes that. */

@@ -1,6 +1,7 @@
 /**
- * Before a party with two copies may work with a new folder, both other parties store the epoch that its
- * former folder lacks (docs/PROTOCOL.md#former-folders). The primary decides, and each member adopts later values from the other.
+ * Before a party may work with a new folder, the others store the epoch that its former folder lacks
+ * (docs/PROTOCOL.md#former-folders). The primary decides, and each member adopts later values from the other.
+ * The rules apply while either member has two copies.
  */
 
 import { type Epoch, type Incarnation, peerOf } from '../../util/branded.js'
@@ -12,7 +13,8 @@ import {
   noFolderEpochs,
   witnessEpochOf,
 } from '../../util/folder-epochs.js'
-import { arbiterRecord, claim, mayClaim, needsSecondDisk, readIfUnknown } from '../claims.js'
+import { arbiterRecord, claim, mayClaim, readIfUnknown } from '../claims.js'
+import { mayKeepTwoCopies } from '../cold-start.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { foldersOf, isFormerRecord, isNewFolder } from '../former-folders.js'
@@ -32,17 +34,38 @@ import { chain, go, nextOwnEpoch, recordOf, stay } from '../transition.js'
 /** Each replacement of the witness's folder puts its epoch one further above that of the logs. */
 const maxWitnessLead = 1_000
 
+/** A primary with one copy restores a lost record without a new folder epoch. */
+const unknownWitness = { witness: 0 }
+
 /** Call after every event. */
 export function noteFolders(state: State, config: CoreConfig): Transition<State> {
-  if (state.twoCopies === undefined) return stay(state)
-  if (state.role === 'primary') return storeFolders(state, foldersOfPrimary(state, config))
-  if (state.role !== 'loading' && state.role !== 'standby') return stay(state)
-  return storeFolders(state, foldersOfFollower(state))
+  if (state.role !== 'primary' && state.role !== 'loading' && state.role !== 'standby')
+    return stay(state)
+  if (!mayKeepTwoCopies(state)) {
+    // Members that both have one copy replace a folder without noting it.
+    const isAlone = state.role === 'primary' && state.mirror === undefined
+    return isAlone ? stay(state) : storeFolders(state, noFolderEpochs)
+  }
+  const folders =
+    state.role === 'primary' ? foldersOfPrimary(state, config) : foldersOfFollower(state)
+  return chain(storeFolders<State>(state, folders), (next) =>
+    lacksDisk(next, config) ? onFoldersStored(next, folders) : stay(next),
+  )
 }
 
-/** Its own folder may have replaced another while it had one copy, so it begins with its present epoch. */
+/** A member with one copy can work without a disk, and a primary then needs its joiner most. */
+function lacksDisk(state: State, { hasStorage }: CoreConfig): boolean {
+  return !hasStorage || 'hasDiskFailed' in state
+}
+
+export function noteDiskFailure(state: PrimaryState): PrimaryState {
+  const isJoined = state.peer?.presence.hasTwoCopies && state.mode !== 'paired'
+  return isJoined && !state.twoCopies ? { ...state, hasDiskFailed: true } : state
+}
+
+/** Its own folder may have replaced another while both had one copy, so it begins with its present epoch. */
 function foldersOfPrimary(state: PrimaryState, { self }: CoreConfig): FolderEpochs {
-  const { peer, history, epoch, diskEpoch } = state
+  const { peer, history, epoch, diskEpoch, twoCopies } = state
   const [own, record] = [foldersOf(state), arbiterRecord(state)]
   const isCurrent = record?.history === history && record.epoch <= epoch
   const recorded = isCurrent
@@ -50,14 +73,16 @@ function foldersOfPrimary(state: PrimaryState, { self }: CoreConfig): FolderEpoc
     : undefined
   const announced = peer?.presence.role === 'primary' ? undefined : peer?.presence.folders
   const known = upTo(epoch, laterFolders(laterFolders(own, recorded), announced))
-  return own[self] > 0 ? known : { ...known, [self]: diskEpoch === epoch ? epoch : 0 }
+  const first = own[self] === 0 && { [self]: diskEpoch === epoch ? epoch : 0 }
+  return { ...known, ...first, ...(!twoCopies && unknownWitness) }
 }
 
 function foldersOfFollower(state: LoadingState | StandbyState): FolderEpochs {
   const { peer, primary } = state
   if (peer?.incarnation !== primary || peer.presence.role !== 'primary') return foldersOf(state)
   const { hasTwoCopies, epoch, folders } = peer.presence
-  return hasTwoCopies ? upTo(epoch, laterFolders(foldersOf(state), folders)) : noFolderEpochs
+  const known = upTo(epoch, laterFolders(foldersOf(state), folders))
+  return hasTwoCopies ? known : { ...known, ...unknownWitness }
 }
 
 /** A force with a slow clock can begin an epoch below those that the peer remembers. */
@@ -67,12 +92,11 @@ function upTo(epoch: number, { a, b, witness }: FolderEpochs): FolderEpochs {
 
 export function storeFolders<Of extends State>(state: Of, folders: FolderEpochs): Transition<Of> {
   const known = foldersOf(state)
-  if (state.twoCopies === undefined || areSameFolders(known, folders)) return stay(state)
+  if (areSameFolders(known, folders)) return stay(state)
   // The record that a follower has read may be a former one now, or no longer.
-  const isDue = state.role !== 'primary' && known.witness !== folders.witness
+  const isDue = state.twoCopies && state.role !== 'primary' && known.witness !== folders.witness
   const reread: Effect[] = isDue ? [{ type: 'read-arbiter' }] : []
-  const next = { ...state, twoCopies: { ...state.twoCopies, folders } }
-  return go(next, { type: 'store-folders', folders }, ...reread)
+  return go({ ...state, folders }, { type: 'store-folders', folders }, ...reread)
 }
 
 /**
@@ -86,7 +110,9 @@ export function learnFolders(
   { self }: CoreConfig,
 ): Transition<StartingState> {
   const [{ twoCopies, stored }, own, record] = [state, foldersOf(state), arbiterRecord(state)]
-  if (twoCopies?.formerWitness === undefined || isWitnessKnown(own.witness)) return stay(state)
+  // With one copy, it may have missed the last value.
+  const isCurrent = isWitnessKnown(own.witness) && own.witness >= witnessEpoch
+  if (twoCopies?.formerWitness === undefined || isCurrent) return stay(state)
   const recorded = record?.history === stored.history ? record : undefined
   const isKnown = isWitnessKnown(witnessEpoch)
   // The option is being turned on, so no file was lost.
@@ -107,8 +133,7 @@ function isWitnessKnown(folderEpoch: number): boolean {
 }
 
 export function onFoldersStored(state: State, storedFolders: FolderEpochs): Transition<State> {
-  const { twoCopies } = state
-  return stay(twoCopies ? { ...state, twoCopies: { ...twoCopies, storedFolders } } : state)
+  return stay({ ...state, storedFolders })
 }
 
 function doBothKeepTwoCopies({ twoCopies, peer }: State): boolean {
@@ -125,7 +150,7 @@ function areFoldersStored(
 ): boolean {
   const known = foldersOf(state)
   const isUsual = !isFirstJoin && logEpoch >= Math.max(...Object.values(known))
-  const stored = [state.twoCopies?.storedFolders ?? noFolderEpochs, state.peer?.presence.folders]
+  const stored = [state.storedFolders ?? noFolderEpochs, state.peer?.presence.folders]
   return stored.every(
     (each) => areSameFolders(each, known) || (isUsual && areSameFolders(each, lostFolderEpochs)),
   )
@@ -138,30 +163,25 @@ export function admitFolder(
   event: Event,
   config: CoreConfig,
 ): Transition<State> | undefined {
-  const brought: Joiner = { ...state.peer?.presence }
-  if (!doBothKeepTwoCopies(state)) {
-    if (!needsSecondDisk(state)) return undefined
-    if (brought.logEpoch === undefined) return stay(state)
-    // Once it has this primary's log, the joiner can confirm it.
-    return mayPeerVouch(state, config) ? undefined : claimFolder(state, joiner, event, config)
-  }
-  const folders = foldersOf(state)
-  if (brought.logEpoch === undefined || folders[config.self] === 0) return stay(state)
+  if (!mayKeepTwoCopies(state)) return undefined
+  const [brought, folders]: [Joiner, FolderEpochs] = [{ ...state.peer?.presence }, foldersOf(state)]
+  const isOwnNoted = folders[config.self] > 0 || lacksDisk(state, config)
+  if (brought.logEpoch === undefined || !isOwnNoted) return stay(state)
   if (!isNewFolder(brought, folders[peerOf(config.self)]) || state.admitted === joiner)
     return areFoldersStored(state, brought) ? undefined : stay(state)
-  return claimFolder(state, joiner, event, config)
-}
-
-/** The grant also proves that no other folder of the joiner has replaced this primary. */
-function claimFolder(
-  state: PrimaryState,
-  joiner: Incarnation,
-  event: Event,
-  config: CoreConfig,
-): Transition<State> {
+  // The grant also proves that no other folder of the joiner has replaced this primary.
   if (!mayClaim(state, config)) return readIfUnknown(state)
   const record = recordOf(state.history, nextOwnEpoch(state, config), config)
   return claim(state, { type: 'go-solo', admits: joiner }, record, event)
+}
+
+/** Call once the primary has entered the epoch that it has claimed for `admitted`. */
+export function onAdmitted(
+  state: PrimaryState,
+  admitted: Incarnation,
+  { self }: CoreConfig,
+): Transition<PrimaryState> {
+  return storeFolders({ ...state, admitted }, { ...foldersOf(state), [peerOf(self)]: state.epoch })
 }
 
 /** A joiner with a former folder may have replaced this primary from its later one. */

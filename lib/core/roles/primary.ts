@@ -40,7 +40,7 @@ import {
   willPeerGiveWay,
 } from '../transition.js'
 import { giveWay, isPairOlder, mayGiveWay } from './give-way.js'
-import { admitFolder } from './new-folders.js'
+import { admitFolder, noteDiskFailure } from './new-folders.js'
 import { offeredEpoch } from './offered-epoch.js'
 import {
   dropFollower,
@@ -106,7 +106,8 @@ export function onPrimary(
         const twoCopies = { ...state.twoCopies, isYielding: true } as const
         return stepDownAndFence({ ...state, twoCopies }, config, event.type)
       }
-      return mayStandbyTakeOver(state) ? stepDownAndFence(state, config, event.type) : stay(state)
+      if (mayStandbyTakeOver(state)) return stepDownAndFence(state, config, event.type)
+      return stay(event.type === 'disk-failed' ? noteDiskFailure(state) : state)
     case 'fenced':
       return event.epoch === state.epoch
         ? stepDownAndFence(state, config, 'renounced')

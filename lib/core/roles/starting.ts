@@ -248,10 +248,10 @@ function withVote(
     vote,
     ...(salvaged && { salvaged }),
     ...(formerWitness && { formerWitness }),
-    ...(folders && { folders, storedFolders: folders }),
     ...(sharedHistory && { sharedHistory }),
   }
-  return { ...state, highest, ...(config.hasTwoCopies && { twoCopies }) }
+  const noted = folders && { folders, storedFolders: folders }
+  return { ...state, highest, ...noted, ...(config.hasTwoCopies && { twoCopies }) }
 }
 
 function opened(state: StartingState, config: CoreConfig): Transition<State> {

@@ -216,8 +216,8 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     firstSeed: 4,
     ...inState((state) => {
       // The folder epochs would also hide the former witness's record.
-      const { formerWitness, folders: _, ...twoCopies } = state.twoCopies ?? {}
-      return formerWitness === undefined ? state : { ...state, twoCopies }
+      const { formerWitness, ...twoCopies } = state.twoCopies ?? {}
+      return formerWitness === undefined ? state : { ...state, twoCopies, folders: undefined }
     }),
   },
   'backup-overrules-tail': {
@@ -254,7 +254,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     ...inState((state) => {
       const { mode, repair, peer } = state
       if (mode !== 'solo' || !repair || !peer) return state
-      const echo = { role: 'loading', repairNonce: repair.nonce, folders: state.twoCopies.folders }
+      const echo = { role: 'loading', repairNonce: repair.nonce, folders: state.folders }
       const presence = { ...peer.presence, ...echo }
       return { ...state, peer: { ...peer, presence } }
     }),
@@ -283,9 +283,9 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     breaks: 'S2',
     firstSeed: 12,
     ...inState((state) => {
-      const { formerWitness, folders } = state.twoCopies ?? {}
-      if (state.role !== 'starting' || !formerWitness || folders?.a) return state
-      return { ...state, twoCopies: { ...state.twoCopies, folders: { a: 1, b: 1, witness: 1 } } }
+      const { role, twoCopies, folders } = state
+      if (role !== 'starting' || !twoCopies?.formerWitness || folders?.a) return state
+      return { ...state, folders: { a: 1, b: 1, witness: 1 } }
     }),
   },
   'lost-vote-file-trusts-witness': {
@@ -297,9 +297,8 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
         const next = own(state, event, config)
         const { twoCopies, role } = next.state
         if (state.role !== 'starting' || role !== 'primary' || !twoCopies.formerWitness) return next
-        if (state.twoCopies.folders?.witness > 1) return next
-        const folders = { ...twoCopies.folders, witness: 0 }
-        return { ...next, state: { ...next.state, twoCopies: { ...twoCopies, folders } } }
+        if (state.folders?.witness > 1) return next
+        return { ...next, state: { ...next.state, folders: { ...next.state.folders, witness: 0 } } }
       },
     },
   },

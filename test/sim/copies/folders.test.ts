@@ -154,7 +154,7 @@ t.test('a primary that steps down over its disk keeps what its vote file had', a
 t.test('both members continue without the witness if one vote file is damaged', async (t) => {
   for (const damaged of ids) {
     const { world, serves, end, of } = await open()
-    const { folders } = of('a').state.twoCopies
+    const { folders } = of('a').state
     world.arbiter.setDown(true)
     for (const id of ids) world.kill(id)
     const { permits } = world.disks[damaged]
@@ -167,7 +167,7 @@ t.test('both members continue without the witness if one vote file is damaged', 
       world.start(...ids)
       t.ok(await serves())
     }
-    t.equal(of(damaged).state.twoCopies.storedFolders.witness, folders.witness)
+    t.equal(of(damaged).state.storedFolders.witness, folders.witness)
     await end()
   }
 })

@@ -16,11 +16,12 @@ function emptyWitness({ world, check }) {
 }
 
 /** `a` is the primary, and `id` has one copy. */
-async function openMixed(id) {
+async function openMixed(id, sync = 'always') {
   const pair = await open()
   const { world } = pair
   await world.close(id)
   world.copies[id] = 1
+  world.syncs[id] = sync
   assert.ok(await world.pairUp())
   if (id === 'a') world.switchover(1_000)
   await world.run(500)
@@ -121,19 +122,79 @@ for (const oneCopy of ids) {
   )
 }
 
-t.test('a standby with one copy may crash before its disk says that it is in sync', async (t) => {
-  const pair = await openMixed('b')
-  const { world, serves, end } = pair
-  world.kill('b')
-  assert.ok(await serves())
-  world.start('b')
-  assert.ok(await world.until(() => world.pair.isPaired, 5_000, 0.02))
-  world.cutPower('b')
-  emptyWitness(pair)
-  world.start('b')
-  t.ok(await serves(4_000))
-  await end()
-})
+const lastSteps = {
+  async join({ world, serves }) {
+    world.kill('b')
+    assert.ok(await serves())
+    world.start('b')
+    assert.ok(await world.until(() => world.pair.isPaired, 5_000, 0.02))
+  },
+  async switchover({ world, of }) {
+    world.switchover(1_000)
+    assert.ok(await world.until(() => of('b').state.role === 'primary', 2_000, 0.02))
+  },
+}
+
+for (const oneCopy of ids) {
+  for (const [name, reachLastStep] of Object.entries(lastSteps)) {
+    t.test(`b may crash in the last step of a ${name}, if ${oneCopy} has one copy`, async (t) => {
+      const pair = await openMixed(oneCopy)
+      const { world, serves, end } = pair
+      await reachLastStep(pair)
+      world.cutPower('b')
+      emptyWitness(pair)
+      world.start('b')
+      await world.run(100)
+      t.ok(await serves(4_000))
+      await end()
+    })
+  }
+
+  for (const forced of ids) {
+    t.test(
+      `a member in sync yields to a forced ${forced}, if ${oneCopy} has one copy`,
+      async (t) => {
+        const pair = await openMixed(oneCopy)
+        const { world, serves, end } = pair
+        world.partition()
+        world.kill(forced)
+        emptyWitness(pair)
+        world.arbiter.cut(peerOf(forced), true)
+        world.judge.excuses.isInDoubt = true
+        world.start(forced)
+        await world.run(3_000)
+        world.force(forced)
+        assert.ok(await serves(4_000))
+        world.kill(forced)
+        emptyWitness(pair)
+        world.start(forced)
+        await world.run(500)
+        world.reconnect()
+        await world.run(300)
+        t.ok(await serves(6_000))
+        t.equal(world.pair.primary.id, forced)
+        await end()
+      },
+    )
+  }
+}
+
+for (const sync of ['always', 'interval']) {
+  t.test(`a primary with one copy, '${sync}' and a failing disk fills a new folder`, async (t) => {
+    const { world, check, serves, end, of } = await openMixed('a', sync)
+    world.kill('b')
+    assert.ok(await serves())
+    check.onLoss()
+    world.disks.b.wipe()
+    world.failDisk('a', 'broken', 20_000)
+    world.disks.a.permits.isFailing = true
+    world.start('b')
+    t.ok(await world.until(() => of('b').server.storage.status.state === 'ok', 5_000))
+    world.failDisk('a', undefined)
+    world.disks.a.permits.isFailing = false
+    await end()
+  })
+}
 
 t.test('a replaced primary steps down for a successor that returns with one copy', async (t) => {
   const pair = await withReplacedPrimary()
@@ -197,31 +258,65 @@ t.test('an empty joiner with one copy confirms a primary that has since admitted
 })
 
 for (const oneCopy of ids) {
-  for (const id of ids) {
-    t.test(`a former folder of ${id} ends no epoch, if ${oneCopy} has one copy`, async (t) => {
-      const pair = await openMixed(oneCopy)
-      const { world, check, serves, end } = pair
-      world.kill(id)
-      const mountFormer = world.disks[id].snapshot()
-      check.onLoss()
-      world.disks[id].wipe()
-      assert.ok(await world.pairUp())
-      await world.run(200)
-      world.partition()
-      world.arbiter.cut(peerOf(id), true)
-      await world.run(1_000)
-      assert.ok(await serves())
-      world.kill(id)
-      const mountLater = world.disks[id].snapshot()
-      mountFormer()
-      emptyWitness(pair)
-      world.reconnect()
-      world.start(id)
-      await world.run(4_000)
-      t.equal(world.arbiter.record, undefined)
-      world.kill(id)
-      mountLater()
-      await end()
-    })
+  for (const [id, isRestarted] of ids.flatMap((id) => [
+    [id, false],
+    [id, true],
+  ])) {
+    const peer = isRestarted ? 'a restarted' : 'a running'
+    t.test(
+      `${peer} peer does not count a former folder of ${id}, if ${oneCopy} has one copy`,
+      async (t) => {
+        const pair = await openMixed(oneCopy)
+        const { world, check, serves, end } = pair
+        world.kill(id)
+        const mountFormer = world.disks[id].snapshot()
+        check.onLoss()
+        world.disks[id].wipe()
+        assert.ok(await world.pairUp())
+        await world.run(200)
+        world.partition()
+        world.arbiter.cut(peerOf(id), true)
+        await world.run(1_000)
+        assert.ok(await serves())
+        world.kill(id)
+        const mountLater = world.disks[id].snapshot()
+        mountFormer()
+        if (isRestarted) world.kill(peerOf(id))
+        emptyWitness(pair)
+        world.reconnect()
+        world.start(...ids)
+        await world.run(4_000)
+        t.equal(world.arbiter.record, undefined)
+        world.kill(id)
+        mountLater()
+        await end()
+      },
+    )
   }
 }
+
+t.test('a member that turns the option off still knows a former folder', async (t) => {
+  const pair = await open()
+  const { world, check, serves, end } = pair
+  world.kill('b')
+  const mountFormer = world.disks.b.snapshot()
+  check.onLoss()
+  world.disks.b.wipe()
+  assert.ok(await world.pairUp())
+  world.kill('b')
+  assert.ok(await serves())
+  world.kill('a')
+  world.start('b')
+  assert.ok(await serves())
+  world.kill('b')
+  const mountLater = world.disks.b.snapshot()
+  mountFormer()
+  emptyWitness(pair)
+  world.copies.a = 1
+  world.start(...ids)
+  await world.run(4_000)
+  t.equal(world.arbiter.record, undefined)
+  world.kill('b')
+  mountLater()
+  await end()
+})

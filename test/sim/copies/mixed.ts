@@ -125,8 +125,7 @@ export class MixedSettings {
     world.note(`${id}: mount the former folder`)
     mountFormer()
     this.#emptyWitness()
-    // TWO-COPIES.md: "A member without the setting `folder` that restarts may take its peer's former folder for the present one"
-    if (world.pair.diskOf(peerOf(id)) && dice.oneOf(false, true)) world.kill(peerOf(id))
+    if (dice.oneOf(false, true)) world.kill(peerOf(id))
     world.start(...ids)
     parties.repair('witness')
     world.reconnect()
