@@ -4,6 +4,7 @@
  * gets no frame that its writer's disk lacks. This reads the synced bytes of the disks after every step that may change them.
  */
 
+import type { HistoryId } from '#lib/util/branded.js'
 import { hasTail } from '#lib/util/claim-id.js'
 import { crc32c } from '#lib/wire/crc32c.js'
 import { findLastMark } from '#lib/wire/storage-entries.js'
@@ -25,6 +26,7 @@ export class TwoCopiesCheck {
   readonly #lines = new Map<number, readonly { epoch: number; at: number }[]>()
   /** By disk: what it had at its last revision. */
   readonly #read = new Map()
+  readonly #histories = new Set<HistoryId>()
   #committed = nowhere
   /** That of the primary which has committed last. */
   #witness: SimArbiter
@@ -75,6 +77,7 @@ export class TwoCopiesCheck {
       const { epoch, epochHistory, formerFrames } = server.replica
       if (epoch > 0 && !this.#lines.has(epoch)) this.#lines.set(epoch, epochHistory.epochs)
       const frames = formerFrames + server.reads.accepted
+      if (server.isPrimary) this.#noteHistory(state.history, formerFrames)
       if (server.isPrimary && frames > this.#committed.frames) this.#witness = arbiters.get(arbiter)
       if (server.isPrimary && frames > 0) this.#onCommitted({ epoch, frames })
       this.#isMixed ||= !state.twoCopies
@@ -86,6 +89,16 @@ export class TwoCopiesCheck {
     const seen = `${disks.a.revision} ${disks.b.revision} ${tail.disk.revision} ${this.#committed.frames}`
     if (seen !== this.#seen) this.#checkDisks(this.#committed !== before)
     this.#seen = seen
+  }
+
+  /** The judge decides which calls a crash with `'interval'` may lose. The others are those of the log that continues. */
+  #noteHistory(history: HistoryId, formerFrames: number): void {
+    const isNew = !this.#histories.has(history)
+    this.#histories.add(history)
+    // TWO-COPIES.md: "After the crash of a member with `sync: 'interval'`, the pair begins a new history if it cannot show that nothing is missing"
+    if (!isNew || !this.#world.judge.excuses.intervalMember) return
+    this.#committed = nowhere
+    this.exposed = Math.max(this.exposed, formerFrames)
   }
 
   #onCommitted(point): void {

@@ -54,7 +54,9 @@ export class MixedSettings {
     const left = dice.oneOf('solo', 'in sync', 'in sync', 'replaced')
     const isMixedFirst = left !== 'replaced' && dice.oneOf(false, true)
     const oneCopy = isMixedFirst ? dice.oneOf(...ids) : undefined
-    if (oneCopy) world.syncs[oneCopy] = 'always'
+    const hasInterval = world.settings.seed % 3 === 0
+    if (oneCopy) world.syncs[oneCopy] = hasInterval ? 'interval' : 'always'
+    if (hasInterval) world.judge.excuses.intervalMember = oneCopy
     if (!(await (oneCopy ? this.#restartWith(oneCopy, 1) : parties.untilSound()))) return
     if (dice.oneOf(false, true)) world.switchover(2_000)
     await world.run(500)
@@ -69,12 +71,14 @@ export class MixedSettings {
     } else world.kill(away)
     await world.run(dice.upTo(20, 1_500))
     if (!isMixedFirst) [world.copies[away], world.syncs[away]] = [1, 'always']
+    if (hasInterval && oneCopy === away && dice.oneOf(false, true)) world.copies[away] = 2
     if (left === 'replaced' && dice.oneOf(false, true)) await this.#startUnmounted(away)
     else this.#emptyWitness()
     parties.repair(dice.oneOf('witness', away))
     await world.run(dice.upTo(3, 300, 3_000))
     if (dice.oneOf(false, false, true)) await parties.mayhem()
     if (await parties.untilSound()) await this.#restartWith(oneCopy ?? away, 2)
+    world.judge.excuses.intervalMember = undefined
   }
 
   async #startUnmounted(id): Promise<void> {

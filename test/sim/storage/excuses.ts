@@ -30,6 +30,8 @@ export const diskRecoveryMs = 3_500
 export class Excuses {
   /** The members may be unable to tell that nothing is lost. */
   isInDoubt = false
+  /** A member that runs with `'interval'` in a world with `'always'`. */
+  intervalMember: MemberId | undefined
   readonly #clock: VirtualClock
   /** Without storage, the faults spare the last copy, so no crash is an excuse either. */
   readonly #isAlways: boolean
@@ -78,7 +80,7 @@ export class Excuses {
     const to = this.#clock.now()
     const isFailingAt = (at: number) => this.#failingSince[id] <= at && at <= this.#failingUntil[id]
     const isSaved = stoppedAt !== undefined && !isFailingAt(stoppedAt) && !isFailingAt(to)
-    if (this.#isAlways || isSaved) return
+    if ((this.#isAlways && id !== this.intervalMember) || isSaved) return
     // STORAGE.md: "The last 100 ms plus one write, or more with failing disks"
     this.isInDoubt = true
     this.#periods.push({ id, excuse: 'crash', from: this.#unwrittenSince(id, stoppedAt), to })
