@@ -347,7 +347,9 @@ export class Storage<State> implements StoragePort<State> {
     this.#recoveredMatches = player.results.matchedFrames
     if (recovery.isSalvaged) this.#committed.reset()
     else this.#committed.reset(recovery.committed.frames, recovery.committed.uncertain)
-    if (this.secondCopy) this.#committed.advance(this.secondCopy.recent.secured)
+    // A log without a position may have frames that a primary with `'interval'` has lost.
+    if (this.secondCopy && this.#committed.frames !== undefined)
+      this.#committed.advance(this.secondCopy.recent.secured)
     if (cut) this.#endLogAt(cut)
   }
 
@@ -699,7 +701,8 @@ export class Storage<State> implements StoragePort<State> {
     const isOnPeerDisk = Number.isFinite(frameNo)
     // A primary with `'interval'` never cuts its log, and never says what its disk has.
     if (!isOnPeerDisk) this.secondCopy?.doubtPeerDisk()
-    if (this.secondCopy || (this.#isAlways && isOnPeerDisk)) this.#secure(position)
+    this.secondCopy?.secure(position)
+    if (this.#isAlways && isOnPeerDisk) this.#committed.advance(position)
     else if (this.#committed.frames !== undefined) this.#committed.reset()
   }
 
