@@ -244,6 +244,17 @@ for (const [copies, config, state, said] of [
   })
 }
 
+t.test('so does one with two copies, if a log cannot vote', async (t) => {
+  const claims = (own, theirs) => {
+    const said = { ...reporting(recovered({ frames: 49, ...theirs })), hasTwoCopies: true }
+    const from = candidate({ stored: recovered(own), kept: 'lost', peer: peer(said) })
+    return new Core(a, from).apply(lost(bothRecord)).last('claim') !== undefined
+  }
+  t.ok(claims({}, { isComplete: false }))
+  t.ok(claims({ isComplete: false }, {}))
+  t.notOk(claims({}, {}))
+})
+
 t.test('the status says why a joiner with one copy and no log waits', async (t) => {
   const blank = starting({ stored: empty, kept: 'nothing', peer: peer(leader()) })
   t.match(coldStartReason(blank, 'b'), /no record to show that member a is still the primary/)

@@ -5,8 +5,8 @@
  * heartbeat from after the loss, in which the standby is still in sync and has no claim pending. The
  * standby must have lost the record too: otherwise two arbiters could each hold one.
  *
- * If only one member has two copies, neither a vote nor a consent can replace the record. Two members that
- * are no longer partners then compare their disks, and the winner restores it.
+ * If only one member has two copies or a complete log, neither a vote nor a consent can replace the record.
+ * Two members that are no longer partners then compare their disks, and the winner restores it.
  */
 
 import { epochOf } from '../../util/branded.js'
@@ -16,6 +16,7 @@ import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
 import { foldersOf } from '../former-folders.js'
 import { revokePermit } from '../permits.js'
+import { mayVote } from '../presence.js'
 import type {
   ArbiterRecord,
   Claim,
@@ -64,12 +65,15 @@ function noteLoss(state: State, event: RecordLost, config: CoreConfig): Transiti
   return needsEcho ? beginRepair(state, lost, event) : restoreAlone(state, lost, event, config)
 }
 
-/** Whether only one member has two copies, and the peer's disk can show what has followed the lost record. */
-function mustCompareDisks({ peer, twoCopies }: State, config: CoreConfig): boolean {
-  if (peer?.condition !== 'alive') return false
+/** Whether the members cannot vote, and the peer's disk can show what has followed the lost record. */
+function mustCompareDisks(state: State, config: CoreConfig): boolean {
+  const { peer, twoCopies } = state
+  if (peer?.condition !== 'alive' || !mayKeepTwoCopies(state)) return false
   const { settings, stored, hasTwoCopies } = peer.presence
-  const isMixed = (twoCopies !== undefined) !== (hasTwoCopies === true)
-  return isMixed && settings === config.settings && (stored === undefined || isOwnLog(stored))
+  if (settings !== config.settings || (stored && !isOwnLog(stored))) return false
+  if (!twoCopies || !hasTwoCopies) return true
+  // After a crash with `'interval'`, a log stays incomplete until its member has joined.
+  return state.role === 'starting' && !(mayVote(state.stored) && mayVote(stored))
 }
 
 /** Claims what a restarted member would claim from an empty witness, unless the lost record refutes that. */

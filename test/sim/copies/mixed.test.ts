@@ -22,6 +22,7 @@ async function openMixed(id, sync = 'always') {
   await world.close(id)
   world.copies[id] = 1
   world.syncs[id] = sync
+  if (sync === 'interval') world.judge.excuses.intervalMember = id
   assert.ok(await world.pairUp())
   if (id === 'a') world.switchover(1_000)
   await world.run(500)
@@ -195,6 +196,39 @@ for (const sync of ['always', 'interval']) {
     await end()
   })
 }
+
+t.test("a joiner gives up frames that a solo primary with 'interval' has lost", async (t) => {
+  const { world, serves, end, of } = await openMixed('a', 'interval')
+  const durable = (id) => of(id).server.storage.log.durable.frames
+  world.kill('b')
+  assert.ok(await serves())
+  await world.run(300)
+  world.failDisk('a', 'broken', 2_000)
+  world.start('b')
+  assert.ok(await world.until(() => durable('b') > durable('a') + 50, 1_500))
+  assert.equal(of('a').state.mode, 'solo')
+  world.cutPower('a')
+  world.failDisk('a', undefined)
+  await world.run(150)
+  world.start('a')
+  t.ok(await world.until(() => world.pair.isPaired, 4_000))
+  t.match(world.orphans, [{ id: 'b' }])
+  t.ok(await serves())
+  await end()
+})
+
+t.test('a member with an incomplete log may return with two copies', async (t) => {
+  const pair = await openMixed('b', 'interval')
+  const { world, serves, end } = pair
+  world.arbiter.setDown(true)
+  world.kill('b')
+  emptyWitness(pair)
+  await world.run(500)
+  world.copies.b = 2
+  world.start('b')
+  t.ok(await serves(4_000))
+  await end()
+})
 
 t.test('a replaced primary steps down for a successor that returns with one copy', async (t) => {
   const pair = await withReplacedPrimary()
