@@ -59,7 +59,8 @@ export function claim<Of extends State>(
 function claimedFolders(state: State, purpose: ClaimPurpose, record: PairRecord): FolderEpochs {
   const [own, replaced] = [foldersOf(state), arbiterRecord(state)]
   const witness = Math.max(own.witness, witnessEpochOf(replaced ?? { epoch: record.epoch }))
-  const admitted = 'admits' in purpose && { [peerOf(record.primary)]: record.epoch }
+  const admitted = 'admits' in purpose &&
+    !purpose.countsLog && { [peerOf(record.primary)]: record.epoch }
   const isForced = purpose.type === 'begin' && purpose.cause === 'forced'
   const forced = isForced && { [record.primary]: record.epoch }
   return { ...laterFolders(own, replaced?.folders), witness, ...admitted, ...forced }

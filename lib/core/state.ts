@@ -311,8 +311,16 @@ export type ClaimPurpose =
   | { readonly type: 'take-over'; readonly verdict: Verdict | 'renounced' }
   /** Resume as primary after being fenced, because the peer will not continue. */
   | { readonly type: 'take-back' }
-  /** Continue without a standby, in a new epoch. For `isWaived`, see `TwoCopies`; for `admits`, `admitted`. */
-  | { readonly type: 'go-solo'; readonly isWaived?: true; readonly admits?: Incarnation }
+  /**
+   * Continue without a standby, in a new epoch. For `isWaived`, see `TwoCopies`; for `admits`, `admitted`.
+   * With `countsLog`, that joiner gets its folder epoch only once its disk has the epoch.
+   */
+  | {
+      readonly type: 'go-solo'
+      readonly isWaived?: true
+      readonly admits?: Incarnation
+      readonly countsLog?: true
+    }
   /** Bring the record up to date with the epoch in which this member already runs solo. */
   | { readonly type: 'record-solo' }
   /** Record the follower as in sync. `mirror` is undefined once the stream that it had has ended. */
@@ -536,6 +544,8 @@ export interface PrimaryState extends ForceableState {
   readonly repair?: Repair
   /** The joiner for whose folder this member has claimed a new epoch. */
   readonly admitted?: Incarnation
+  /** The follower has nearly caught up, and pairing begins once both disks have its first folder epoch. */
+  readonly awaitsFolders?: true
   /** This member has one copy, and its disk has failed while a peer with two was joining. */
   readonly hasDiskFailed?: true
   /** When the running switchover began. Input is paused while it is set. Only in `paired`. */

@@ -34,6 +34,7 @@ import {
   retireFormerProcess,
   useConsent,
 } from './roles/outage.js'
+import { beginDelayedPairing } from './roles/pairing.js'
 import { onPrimary, recordSolo } from './roles/primary.js'
 import { onStandby } from './roles/standby.js'
 import { onRecovered, onRecovering, onStarting } from './roles/starting.js'
@@ -97,7 +98,7 @@ export function step(state: State, received: Event, config: CoreConfig): Transit
 /** Actions that depend only on the state, whichever event has led to it. */
 function followUp(state: State, event: Event, config: CoreConfig): Transition<State> {
   if (state.role === 'primary') {
-    const repaired = repairRecord(state, event, config)
+    const repaired = chain(beginDelayedPairing(state), (next) => repairRecord(next, event, config))
     const recorded = chain(repaired, (next) => recordAtNewArbiter(next, event, config))
     return chain(recorded, (next) => recordSolo(next, event, config))
   }

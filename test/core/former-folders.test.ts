@@ -80,12 +80,28 @@ t.test('a new folder gets it once the witness and both disks have its epoch', as
   }
   const unread = solo(joiner({ logEpoch: 0 }), { kept: undefined })
   t.strictSame(actions(unread, asking), [{ type: 'read-arbiter' }, ...postponed])
+})
+
+t.test('a log without a folder epoch counts until its disk has the new epoch', async (t) => {
   const unnoted = { ...folders, b: 0 }
-  const over = { ...knowing(unnoted), kept: { ...ownRecord, folders: unnoted } }
-  t.equal(
-    new Core(a, solo(joiner({ folders: unnoted }), over)).apply(asking).grant().folders.b,
-    103,
-  )
+  const known = { ...knowing(unnoted), kept: { ...ownRecord, folders: unnoted } }
+  const admitting = (logEpoch, over = {}) =>
+    new Core(a, solo(joiner({ folders: unnoted, logEpoch }), { ...known, ...over })).apply(asking)
+  t.equal(admitting(0).grant().folders.b, 103, 'an empty folder')
+  const forced = { twoCopies: { ...twoCopies, sharedHistory: otherHistory } }
+  t.equal(admitting(baseEpoch, forced).grant().folders.b, 103, 'a log of another history')
+  const core = admitting(baseEpoch)
+  t.equal(core.grant().folders.b, 0)
+  core.apply(asking, { type: 'near', incarnation: other })
+  const next = { ...folders, b: 103 }
+  t.match(core.state, { mode: 'solo', mirror: other, folders: next })
+  const waiting = core.state
+  const echo = heard(joiner({ epoch: epochOf(103), folders: next }))
+  const stored = { type: 'folders-stored', folders: next } as const
+  const modeAfter = (...inputs) => new Core(a, waiting).apply(...inputs).state.mode
+  t.strictSame([modeAfter(echo), modeAfter(stored)], ['solo', 'solo'])
+  t.equal(modeAfter(echo, stored), 'pairing')
+  t.equal(modeAfter(asking, echo, stored, asking), 'solo', 'another stream must catch up first')
 })
 
 t.test('a joiner reports only a log that may count', async (t) => {

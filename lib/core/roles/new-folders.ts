@@ -144,7 +144,7 @@ function doBothKeepTwoCopies({ twoCopies, peer }: State): boolean {
  * Whether the disks of both members have what the primary knows. A joiner whose log is no earlier than
  * any folder needs no repair of a damaged vote file: if that can be read after all, it has the values.
  */
-function areFoldersStored(
+export function areFoldersStored(
   state: PrimaryState,
   { logEpoch = 0, isFirstJoin }: Joiner = {},
 ): boolean {
@@ -172,16 +172,39 @@ export function admitFolder(
   // The grant also proves that no other folder of the joiner has replaced this primary.
   if (!mayClaim(state, config)) return readIfUnknown(state)
   const record = recordOf(state.history, nextOwnEpoch(state, config), config)
-  return claim(state, { type: 'go-solo', admits: joiner }, record, event)
+  // Without a folder epoch, nothing speaks against its log, and only that could confirm this primary.
+  const isUnnoted = folders[peerOf(config.self)] === 0 && brought.logEpoch > 0
+  const countsLog = isUnnoted && state.twoCopies?.sharedHistory === state.history
+  return claim(
+    state,
+    { type: 'go-solo', admits: joiner, ...(countsLog && { countsLog }) },
+    record,
+    event,
+  )
 }
 
 /** Call once the primary has entered the epoch that it has claimed for `admitted`. */
 export function onAdmitted(
-  state: PrimaryState,
+  from: PrimaryState,
   admitted: Incarnation,
-  { self }: CoreConfig,
+  config: CoreConfig,
 ): Transition<PrimaryState> {
-  return storeFolders({ ...state, admitted }, { ...foldersOf(state), [peerOf(self)]: state.epoch })
+  const state = { ...from, admitted }
+  // With two copies, it takes the folder epochs from the record.
+  return state.twoCopies ? stay(state) : notePeerFolder(state, config)
+}
+
+/** Undefined if pairing may begin. Call when the follower's disk has this epoch. */
+export function noteFirstFolder(
+  state: PrimaryState,
+  config: CoreConfig,
+): Transition<PrimaryState> | undefined {
+  if (!state.twoCopies || foldersOf(state)[peerOf(config.self)] > 0) return undefined
+  return notePeerFolder({ ...state, awaitsFolders: true }, config)
+}
+
+function notePeerFolder(state: PrimaryState, { self }: CoreConfig): Transition<PrimaryState> {
+  return storeFolders(state, { ...foldersOf(state), [peerOf(self)]: state.epoch })
 }
 
 /** A joiner with a former folder may have replaced this primary from its later one. */

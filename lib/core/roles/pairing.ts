@@ -10,6 +10,28 @@ import type { Event } from '../event.js'
 import { rejoinDelay } from '../resync.js'
 import type { Claim, CoreConfig, PairRecord, PrimaryState, State } from '../state.js'
 import { announce, chain, go, recordOf, stay, withoutWaiver } from '../transition.js'
+import { areFoldersStored, noteFirstFolder } from './new-folders.js'
+
+export function onNear(
+  state: PrimaryState,
+  follower: Incarnation,
+  config: CoreConfig,
+): Transition<PrimaryState> {
+  if (state.mode !== 'solo' || follower !== state.mirror) return stay(state)
+  return noteFirstFolder(state, config) ?? beginPairing(state)
+}
+
+/** Call after every event. */
+export function beginDelayedPairing(from: PrimaryState): Transition<PrimaryState> {
+  const { awaitsFolders, ...state } = from
+  if (!awaitsFolders) return stay(from)
+  if (state.mirror === undefined) return stay(state)
+  return areFoldersStored(state) ? beginPairing(state) : stay(from)
+}
+
+function beginPairing(state: PrimaryState): Transition<PrimaryState> {
+  return go({ ...state, mode: 'pairing' }, { type: 'begin-pairing' })
+}
 
 /**
  * Pairs with a follower that has caught up. A primary that has not recovered from a stall stays
@@ -81,7 +103,8 @@ export function stepDownTimer({ window }: CoreConfig): Effect {
   return { type: 'set-timer', name: 'step-down', delay: window }
 }
 
-export function startTransfer(state: PrimaryState, to: Incarnation): Transition<State> {
+export function startTransfer(from: PrimaryState, to: Incarnation): Transition<State> {
+  const { awaitsFolders: _, ...state } = from
   return go({ ...state, mirror: to }, { type: 'start-transfer', to })
 }
 

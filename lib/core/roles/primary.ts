@@ -47,6 +47,7 @@ import {
   emitPaired,
   onCovered,
   onFollowerLate,
+  onNear,
   startTransfer,
   stepDownTimer,
 } from './pairing.js'
@@ -84,9 +85,7 @@ export function onPrimary(
         ? go(state, { type: 'resume-stream', to: event.incarnation }, emitPaired(state))
         : go(state, { type: 'refuse-resume' })
     case 'near':
-      return state.mode === 'solo' && event.incarnation === state.mirror
-        ? go({ ...state, mode: 'pairing' }, { type: 'begin-pairing' })
-        : stay(state)
+      return onNear(state, event.incarnation, config)
     case 'covered':
       return onCovered(state, event, config)
     case 'ack-timeout':

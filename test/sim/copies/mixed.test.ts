@@ -217,6 +217,29 @@ t.test("a joiner gives up frames that a solo primary with 'interval' has lost", 
   await end()
 })
 
+for (const turnedOn of [['a'], ids]) {
+  t.test(
+    `the first join may fail if ${turnedOn.join(' and ')} had stopped for the option`,
+    async (t) => {
+      const pair = await openMixed('a')
+      const { world, serves, end, of } = pair
+      await world.close('b')
+      world.copies.b = 1
+      assert.ok(await world.pairUp())
+      for (const id of ['b', 'a']) await world.close(id)
+      for (const id of turnedOn) world.copies[id] = 2
+      world.start(...ids)
+      assert.ok(await world.until(() => of('a').state.mirror !== undefined, 5_000, 0.05))
+      world.cutPower('b')
+      emptyWitness(pair)
+      await world.run(200)
+      world.start('b')
+      t.ok(await serves(4_000))
+      await end()
+    },
+  )
+}
+
 t.test('a member with an incomplete log may return with two copies', async (t) => {
   const pair = await openMixed('b', 'interval')
   const { world, serves, end } = pair
