@@ -75,7 +75,7 @@ export function isNewFolder({ logEpoch, isFirstJoin }: Joiner, folderEpoch: numb
 }
 
 /** What a member that begins to load says about its folder. */
-export function joinerOf(state: State): Joiner {
+export function joinerOf(state: State): Joiner & { readonly logEpoch: number } {
   // Nobody has noted a folder that was replaced before either member had two copies.
   const isUnnoted = state.role === 'starting' && state.folders === undefined
   const isFirstJoin = isUnnoted || (state.role === 'loading' && state.isFirstJoin)

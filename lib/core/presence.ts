@@ -146,7 +146,7 @@ function foldersPresence(state: State): Partial<Presence> {
   if (state.role !== 'loading') return { folders }
   const joiner = joinerOf(state)
   // A member with one copy follows a primary below its log if that is of another history.
-  const isOther = !twoCopies && (joiner.logEpoch ?? 0) > state.epoch
+  const isOther = !twoCopies && joiner.logEpoch > state.epoch
   return { folders, ...joiner, ...(isOther && { logEpoch: 0 }) }
 }
 

@@ -133,7 +133,7 @@ function isWitnessKnown(folderEpoch: number): boolean {
 }
 
 export function onFoldersStored(state: State, storedFolders: FolderEpochs): Transition<State> {
-  return stay({ ...state, storedFolders })
+  return stay(state.role === 'stopped' ? state : { ...state, storedFolders })
 }
 
 function doBothKeepTwoCopies({ twoCopies, peer }: State): boolean {
