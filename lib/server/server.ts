@@ -258,7 +258,6 @@ export class Server<State> implements ServerPort {
       isDiskBlocked: () => storage?.isBlocked === true,
       isStranded: () =>
         storage?.isBlocked || (storage?.secondCopy?.isMissing === true && !this.peer.link),
-      isDelayingJoin: () => versions.hasPeerTwoCopies && storage?.status.state === 'failing',
       isBrokerLost: () => this.isBrokerLost,
       hasPendingOutputs: () => this.counts.pending > 0,
       peerProblems: () => this.peerCauses,

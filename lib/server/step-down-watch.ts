@@ -32,8 +32,6 @@ interface Conditions {
   isDiskBlocked(): boolean
   /** It can commit nothing, and no join would change that. */
   isStranded(): boolean
-  /** Its disk fails, and a peer with two copies may be waiting for it to store the folder epochs. */
-  isDelayingJoin(): boolean
   isBrokerLost(): boolean
   hasPendingOutputs(): boolean
   peerProblems(): ProblemMessages
@@ -64,19 +62,16 @@ export function createStepDownWatches<State>(
     blocksDraining: conditions.hasPendingOutputs,
     report: () => context.events.brokerLost(),
   }
-  // With two copies, the peer and the witness may be able to serve where this member cannot. With one,
-  // the core lets the peer join instead.
-  const isInTheWay = context.durability.secondCopy
-    ? conditions.isStranded
-    : conditions.isDelayingJoin
+  // With two copies, the peer and the witness may be able to serve where this member cannot.
   const alone: Failure = {
     patienceMs: 2_000,
     needsNoStandby: true,
-    isPresent: () => primary.isActive && primary.isSolo && isInTheWay(),
+    isPresent: () => primary.isActive && primary.isSolo && conditions.isStranded(),
     blocksDraining: () => false,
     report: () => context.events.diskFailed(),
   }
-  return [disk, broker, alone].map((failure) => new StepDownWatch(context, primary, failure))
+  const failures = context.durability.secondCopy ? [disk, broker, alone] : [disk, broker]
+  return failures.map((failure) => new StepDownWatch(context, primary, failure))
 }
 
 export class StepDownWatch<State> {

@@ -17,7 +17,7 @@ import type {
 } from '../ports/heartbeat.js'
 import type { UnitPort, UntimedEvent } from '../ports/runtime.js'
 import { type Epoch, epochOf, incarnationOf, millis } from '../util/branded.js'
-import { decodePresence, encodePresence } from '../wire/presence.js'
+import { decodePresence, encodePresence, hasQuorumFields } from '../wire/presence.js'
 
 /** The `peerLoopStallMs` that reports a crash inside `peerInFrame` (`kCrashAgeMs` in the addon). */
 export const crashAgeMs: number = 2 ** 32 - 1
@@ -229,10 +229,9 @@ export class Unit implements UnitPort {
     const presence = decodePresence(bytes, this.#fixedSettings)
     if (presence === undefined) return undefined
     const isStarting = presence.role === 'starting'
-    const { hasClaimPermit, honoursPermit, hasTwoCopies, repairNonce } = presence
     // The quorum fields take the place of the digest, so the handshake decides.
     const isCompatible =
-      isStarting || hasClaimPermit || honoursPermit || hasTwoCopies || repairNonce
+      isStarting || hasQuorumFields(presence)
         ? peerIncarnation === this.#compatiblePeer
         : presence.drawEcho === this.#fixedSettings && this.#fixedSettings !== 0n
     const settings = (isCompatible && this.#announced?.settings) || presence.settings

@@ -116,20 +116,24 @@ export function encodePresence(presence: Presence): Uint8Array {
   return bytes
 }
 
+/** Whether the quorum fields of a member that is not starting take the place of its draw echo. */
+export function hasQuorumFields(presence: Presence): boolean {
+  return quorumFlagsOf(presence) !== 0 || Boolean(presence.repairNonce)
+}
+
+function quorumFlagsOf(presence: Presence): number {
+  const { hasClaimPermit, honoursPermit, hasTwoCopies, folders } = presence
+  const notes = [folders !== undefined, presence.isHistoryShared, presence.isFirstJoin]
+  return bitsOf([hasClaimPermit, honoursPermit, hasTwoCopies, ...notes])
+}
+
 function writeQuorum(bytes: Buffer, presence: Presence): void {
-  const { role, stored, consent, hasClaimPermit, honoursPermit, repairNonce = 0 } = presence
+  const { role, stored, consent, hasClaimPermit, repairNonce = 0 } = presence
   const { hasTwoCopies, ballot, folders, logEpoch = 0 } = presence
   if (role === 'starting' && hasTwoCopies) bytes.writeUInt8(bytes.readUInt8(55) | twoCopiesFlag, 55)
   if (role !== 'starting') {
-    const notes = [
-      hasTwoCopies,
-      folders !== undefined,
-      presence.isHistoryShared,
-      presence.isFirstJoin,
-    ]
-    const flags = bitsOf([hasClaimPermit, honoursPermit, ...notes])
-    if (flags === 0 && repairNonce === 0) return
-    bytes.set([quorumVersion, flags], 40)
+    if (!hasQuorumFields(presence)) return
+    bytes.set([quorumVersion, quorumFlagsOf(presence)], 40)
     bytes.writeUInt32LE(repairNonce, 44)
     const epochs = folders ? [...folderParties.map((party) => folders[party]), logEpoch] : []
     for (const [index, epoch] of epochs.entries())
