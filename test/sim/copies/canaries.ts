@@ -308,7 +308,10 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     mode: 'copies',
     wraps: changing((event) =>
       event.presence?.logEpoch === 0 && !event.presence.hasTwoCopies
-        ? { ...event, presence: { ...event.presence, logEpoch: event.presence.epoch } }
+        ? {
+            ...event,
+            presence: { ...event.presence, logEpoch: event.presence.epoch, isFirstJoin: undefined },
+          }
         : event,
     ),
   },

@@ -96,7 +96,7 @@ export class TwoCopiesCheck {
     const isNew = !this.#histories.has(history)
     this.#histories.add(history)
     // TWO-COPIES.md: "After the crash of a member with `sync: 'interval'`, the pair begins a new history if it cannot show that nothing is missing"
-    if (!isNew || !this.#world.judge.excuses.intervalMember) return
+    if (!isNew || !this.#world.judge.excuses.hasCrashedWithInterval) return
     this.#committed = nowhere
     this.exposed = Math.max(this.exposed, formerFrames)
   }

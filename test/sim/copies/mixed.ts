@@ -71,7 +71,10 @@ export class MixedSettings {
     } else world.kill(away)
     await world.run(dice.upTo(20, 1_500))
     if (!isMixedFirst) [world.copies[away], world.syncs[away]] = [1, 'always']
-    if (hasInterval && oneCopy === away && dice.oneOf(false, true)) world.copies[away] = 2
+    if (hasInterval && oneCopy === away && !isCut && dice.oneOf(false, true)) {
+      world.copies[away] = 2
+      world.judge.excuses.intervalMember = undefined
+    }
     if (left === 'replaced' && dice.oneOf(false, true)) await this.#startUnmounted(away)
     else this.#emptyWitness()
     parties.repair(dice.oneOf('witness', away))

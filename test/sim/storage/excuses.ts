@@ -56,6 +56,10 @@ export class Excuses {
     return this.#periods.some(isLost)
   }
 
+  get hasCrashedWithInterval(): boolean {
+    return this.#periods.some(({ excuse }) => excuse === 'crash')
+  }
+
   get hasLostDisk(): boolean {
     return this.#periods.some(({ excuse }) => excuse !== 'crash')
   }
