@@ -236,6 +236,8 @@ export type TimerName =
   | 'recovery'
   | 'retire'
   | 'election'
+  /** A member with one copy has waited long enough for its disk to store the folder epochs. */
+  | 'folders'
   | 'step-down'
 
 export type Event = CoreInput & EventContext

@@ -3,7 +3,7 @@
  * was not mounted (docs/PROTOCOL.md#former-folders). `roles/new-folders.ts` stores the evidence.
  */
 
-import { epochOf, type MemberId, peerOf } from '../util/branded.js'
+import { epochOf, type MemberId, nextEpoch, peerOf } from '../util/branded.js'
 import { type FolderEpochs, noFolderEpochs, witnessEpochOf } from '../util/folder-epochs.js'
 import type { Event } from './event.js'
 import type {
@@ -39,16 +39,22 @@ export function discountFormerPeer(heard: HeardEvent, state: State, self: Member
 }
 
 /**
- * For a member that may have lost its vote file, and with it the peer's folder epoch. The record has that
- * too. Without the record, it is known only to be no later than the last epoch of this member's log.
+ * For a member that lacks the peer's folder epoch, because it has lost its vote file or the option is only being
+ * turned on. The record has that too. Otherwise it is known only to be no later than this member's last epoch.
  */
-export function mayPeerBeFormer(state: StartingState, self: MemberId): boolean {
-  const [{ twoCopies, stored, kept }, peer] = [state, peerOf(self)]
-  if (twoCopies?.formerWitness === undefined || foldersOf(state)[peer] > 0) return false
-  if (stored?.kind !== 'recovered') return false
-  const isRecorded = typeof kept === 'object' && kept.history === stored.history
-  const folderEpoch = isRecorded ? (kept.folders?.[peer] ?? 0) : stored.epoch
-  return isFormerLog(state.peer?.presence.stored, folderEpoch)
+export function mayPeerBeFormer(state: State, self: MemberId): boolean {
+  const [{ twoCopies, kept }, peer] = [state, peerOf(self)]
+  const { hasTwoCopies, stored: other } = { ...state.peer?.presence }
+  const isUnknown = twoCopies ? twoCopies.formerWitness !== undefined : hasTwoCopies
+  const own = state.role === 'starting' ? state.stored : state
+  if (!isUnknown || foldersOf(state)[peer] > 0 || !own || !('history' in own)) return false
+  if (typeof kept === 'object' && kept.history === own.history)
+    return isFormerLog(other, kept.folders?.[peer] ?? 0)
+  if (!twoCopies && 'isSolo' in own && own.isSolo) return false
+  // Without the option, a primary may fill two folders in one epoch, of which only the last is in sync.
+  const wasPrimary = nextEpoch(own.epoch, self) === own.epoch + 2
+  const isJoiner = !twoCopies && wasPrimary && other?.kind === 'recovered' && !other.areAccepted
+  return isFormerLog(other, own.epoch + Number(isJoiner))
 }
 
 /** Whether the witness's record shows that this member has since worked with another folder. */

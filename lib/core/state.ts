@@ -395,7 +395,7 @@ export interface CommonState {
   readonly twoCopies?: TwoCopies
   /** The folder epochs that this member goes by while either member has two copies. Absent: all are 0. */
   readonly folders?: FolderEpochs
-  /** What its disk has of them. */
+  /** What its disk has of them. With one copy, also what it has given up waiting for. */
   readonly storedFolders?: FolderEpochs
 }
 
@@ -546,8 +546,6 @@ export interface PrimaryState extends ForceableState {
   readonly admitted?: Incarnation
   /** The follower has nearly caught up, and pairing begins once both disks have its first folder epoch. */
   readonly awaitsFolders?: true
-  /** This member has one copy, and its disk has failed while a peer with two was joining. */
-  readonly hasDiskFailed?: true
   /** When the running switchover began. Input is paused while it is set. Only in `paired`. */
   readonly switchingSince: Instant | undefined
   /**

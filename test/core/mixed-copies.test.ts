@@ -20,7 +20,6 @@ import {
   baseEpoch,
   decide,
   followingPresence,
-  frozen,
   heard,
   history,
   loading,
@@ -42,6 +41,7 @@ import {
   formerRecord,
   idle,
   ownRecord,
+  timer,
   twoCopies,
   withTwoCopies,
 } from './two-copies.js'
@@ -108,21 +108,19 @@ for (const [copies, config, own, said] of [
   })
 }
 
-t.test('a primary with one copy does not wait for a disk that it lacks', async (t) => {
+t.test('a member with one copy waits for its disk only for a second', async (t) => {
   const said = joiner({ hasTwoCopies: true, folders: noFolderEpochs })
-  const failed = { type: 'disk-failed' } as const
-  const admit = (config, ...events) => {
-    const from = primary({ kept: ownRecord, peer: peer(said), mirror: undefined })
-    const core = new Core(config, from).apply(...events, asked)
-    if (core.state.claim) core.grant()
-    const { folders } = presenceOf(core.state, config)
-    return core.apply(heard({ ...said, folders }), asked)
-  }
-  t.notOk(isServed(admit(plainA)))
-  t.ok(isServed(admit(plainA, failed)))
-  t.ok(isServed(admit({ ...plainA, hasStorage: false })))
-  const beside = primary({ peer: peer(joiner()) })
-  t.equal(decide(beside, failed, plainA).state, frozen(beside), 'both have one copy')
+  const from = primary({ kept: ownRecord, peer: peer(said), mirror: undefined })
+  const core = new Core(plainA, from).apply(asked)
+  core.grant()
+  t.strictSame(core.last('set-timer'), { type: 'set-timer', name: 'folders', delay: 1_000 })
+  const next = { ...noFolderEpochs, b: 103 }
+  t.notOk(isServed(core.apply(heard({ ...said, folders: next }), asked)))
+  core.apply(timer('folders'), { type: 'folders-stored', folders: noFolderEpochs })
+  t.strictSame(presenceOf(core.state, plainA).folders, next)
+  t.ok(isServed(core.apply(asked)))
+  const unstored = standby({ twoCopies, folders, peer: peer(leader()) })
+  t.equal(decide(unstored, timer('folders'), b).state.storedFolders, undefined, 'with two copies')
 })
 
 t.test('a member announces the folder epochs only to a peer that can read them', async (t) => {
@@ -208,7 +206,10 @@ t.test('it does not step down for a log below the folder epoch', async (t) => {
     const stepsDown = (over) => {
       const known = { ...own, folders: { ...folders, b: 99 }, kept: 'lost' }
       const restarted = heard({ ...reporting(recovered(over)), ...said }, 0n, newborn)
-      const core = new Core(config, primary({ mode: 'paired', ...known }))
+      const core = new Core(
+        config,
+        primary({ mode: 'paired', peer: peer(followingPresence(said)), ...known }),
+      )
       return core.apply(restarted, lost(bothRecord)).state.role === 'starting'
     }
     t.ok(stepsDown({ epoch: epochOf(99) }), 'a log from before a switchover')
@@ -219,7 +220,12 @@ t.test('it does not step down for a log below the folder epoch', async (t) => {
 
 for (const [copies, config, state, said] of [
   [2, a, candidate, {}],
-  [1, plainA, (over) => starting({ stored: recovered(), ...over }), { hasTwoCopies: true }],
+  [
+    1,
+    plainA,
+    (over) => starting({ stored: recovered(), folders, ...over }),
+    { hasTwoCopies: true },
+  ],
 ]) {
   t.test(`the winner of the comparison restores the record, with copies: ${copies}`, async (t) => {
     const after = (stored, event, over = {}) => {
@@ -285,4 +291,28 @@ t.test('beside an empty witness, a winner with one copy waits for the later fold
   t.match(coldStartReason(waiting.state, 'a'), /b has files from before its storage folder/)
   t.ok(start(99).last('claim'))
   t.ok(start(97, {}).last('claim'), 'both have one copy')
+})
+
+t.test('without a folder epoch, the peer must have been in sync in the last epoch', async (t) => {
+  const restarted = (over) =>
+    heard({ ...reporting(recovered(over)), hasTwoCopies: true }, 0n, newborn)
+  const start = (over, kept = 'nothing') =>
+    new Core(plainA, starting({ stored: recovered(), kept })).apply(restarted(over))
+  const stepsDown = (over) => {
+    const core = new Core(plainA, primary({ mode: 'paired', kept: 'lost' }))
+    return core.apply(restarted(over), lost(bothRecord)).state.role === 'starting'
+  }
+  const earlier = { epoch: epochOf(99), areAccepted: true }
+  for (const goesOn of [(over) => start(over).last('claim'), stepsDown]) {
+    t.ok(goesOn({ areAccepted: true }))
+    t.notOk(goesOn({}), 'the log of a joiner')
+    t.notOk(goesOn(earlier))
+  }
+  const solo = starting({ stored: recovered({ isSolo: true }), outage: 'new' })
+  t.match(
+    coldStartReason(decide(solo, restarted(earlier), plainA).state, 'a'),
+    /waits for member b/,
+  )
+  t.ok(start(earlier, formerRecord).last('claim'), 'with a record')
+  t.match(coldStartReason(start(earlier).state, 'a'), /without the witness's record it cannot tell/)
 })

@@ -97,6 +97,7 @@ const timers: readonly TimerName[] = [
   'handover',
   'hang',
   'election',
+  'folders',
 ]
 
 const inputs: readonly CoreInput[] = [

@@ -14,7 +14,7 @@ import { claim, isSuperseded, needsSecondDisk, partnerOf, withLostRecord } from 
 import { compareStored, isOwnLog, mayKeepTwoCopies } from '../cold-start.js'
 import type { Transition } from '../effect.js'
 import type { Event } from '../event.js'
-import { foldersOf } from '../former-folders.js'
+import { foldersOf, mayPeerBeFormer } from '../former-folders.js'
 import { revokePermit } from '../permits.js'
 import { mayVote } from '../presence.js'
 import type {
@@ -71,7 +71,8 @@ function mustCompareDisks(state: State, config: CoreConfig): boolean {
   if (peer?.condition !== 'alive' || !mayKeepTwoCopies(state)) return false
   const { settings, stored, hasTwoCopies } = peer.presence
   if (settings !== config.settings || (stored && !isOwnLog(stored))) return false
-  if (!twoCopies || !hasTwoCopies) return true
+  if (!twoCopies || !hasTwoCopies)
+    return state.role === 'starting' || !mayPeerBeFormer(state, config.self)
   // After a crash with `'interval'`, a log stays incomplete until its member has joined.
   return state.role === 'starting' && !(mayVote(state.stored) && mayVote(stored))
 }

@@ -4,7 +4,7 @@
  * The rules apply while either member has two copies.
  */
 
-import { type Epoch, type Incarnation, peerOf } from '../../util/branded.js'
+import { type Epoch, type Incarnation, millis, peerOf } from '../../util/branded.js'
 import {
   areSameFolders,
   type FolderEpochs,
@@ -34,6 +34,9 @@ import { chain, go, nextOwnEpoch, recordOf, stay } from '../transition.js'
 /** Each replacement of the witness's folder puts its epoch one further above that of the logs. */
 const maxWitnessLead = 1_000
 
+/** A member with one copy can work without a disk, and a primary then needs its joiner most. */
+const diskPatience: Effect = { type: 'set-timer', name: 'folders', delay: millis(1_000) }
+
 /** A primary with one copy restores a lost record without a new folder epoch. */
 const unknownWitness = { witness: 0 }
 
@@ -48,19 +51,7 @@ export function noteFolders(state: State, config: CoreConfig): Transition<State>
   }
   const folders =
     state.role === 'primary' ? foldersOfPrimary(state, config) : foldersOfFollower(state)
-  return chain(storeFolders<State>(state, folders), (next) =>
-    lacksDisk(next, config) ? onFoldersStored(next, folders) : stay(next),
-  )
-}
-
-/** A member with one copy can work without a disk, and a primary then needs its joiner most. */
-function lacksDisk(state: State, { hasStorage }: CoreConfig): boolean {
-  return !hasStorage || 'hasDiskFailed' in state
-}
-
-export function noteDiskFailure(state: PrimaryState): PrimaryState {
-  const isJoined = state.peer?.presence.hasTwoCopies && state.mode !== 'paired'
-  return isJoined && !state.twoCopies ? { ...state, hasDiskFailed: true } : state
+  return storeFolders<State>(state, folders)
 }
 
 /** Its own folder may have replaced another while both had one copy, so it begins with its present epoch. */
@@ -93,10 +84,11 @@ function upTo(epoch: number, { a, b, witness }: FolderEpochs): FolderEpochs {
 export function storeFolders<Of extends State>(state: Of, folders: FolderEpochs): Transition<Of> {
   const known = foldersOf(state)
   if (areSameFolders(known, folders)) return stay(state)
+  const stored = go({ ...state, folders }, { type: 'store-folders', folders })
+  if (!state.twoCopies) return go(stored.state, ...stored.effects, diskPatience)
   // The record that a follower has read may be a former one now, or no longer.
-  const isDue = state.twoCopies && state.role !== 'primary' && known.witness !== folders.witness
-  const reread: Effect[] = isDue ? [{ type: 'read-arbiter' }] : []
-  return go({ ...state, folders }, { type: 'store-folders', folders }, ...reread)
+  const isDue = state.role !== 'primary' && known.witness !== folders.witness
+  return isDue ? go(stored.state, ...stored.effects, { type: 'read-arbiter' }) : stored
 }
 
 /**
@@ -133,7 +125,13 @@ function isWitnessKnown(folderEpoch: number): boolean {
 }
 
 export function onFoldersStored(state: State, storedFolders: FolderEpochs): Transition<State> {
-  return stay(state.role === 'stopped' ? state : { ...state, storedFolders })
+  // With one copy, it may already have stopped waiting for a later write.
+  const isOvertaken = !state.twoCopies && !areSameFolders(state.folders, storedFolders)
+  return stay(state.role === 'stopped' || isOvertaken ? state : { ...state, storedFolders })
+}
+
+export function onFoldersOverdue(state: State): Transition<State> {
+  return state.twoCopies ? stay(state) : onFoldersStored(state, foldersOf(state))
 }
 
 function doBothKeepTwoCopies({ twoCopies, peer }: State): boolean {
@@ -165,7 +163,7 @@ export function admitFolder(
 ): Transition<State> | undefined {
   if (!mayKeepTwoCopies(state)) return undefined
   const [brought, folders]: [Joiner, FolderEpochs] = [{ ...state.peer?.presence }, foldersOf(state)]
-  const isOwnNoted = folders[config.self] > 0 || lacksDisk(state, config)
+  const isOwnNoted = folders[config.self] > 0 || !state.twoCopies
   if (brought.logEpoch === undefined || !isOwnNoted) return stay(state)
   if (!isNewFolder(brought, folders[peerOf(config.self)]) || state.admitted === joiner)
     return areFoldersStored(state, brought) ? undefined : stay(state)

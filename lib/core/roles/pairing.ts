@@ -115,7 +115,7 @@ export function pair(
   config: CoreConfig,
 ): Transition<State> {
   const record = pairedRecord(state, follower, config)
-  const { dropped: _, assumesNewPair: __, hasDiskFailed: ___, ...rest } = state
+  const { dropped: _, assumesNewPair: __, ...rest } = state
   const next: PrimaryState = { ...withoutWaiver(rest), mode: 'paired', record, hasAsked: false }
   return go(
     next,

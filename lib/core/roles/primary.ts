@@ -40,7 +40,7 @@ import {
   willPeerGiveWay,
 } from '../transition.js'
 import { giveWay, isPairOlder, mayGiveWay } from './give-way.js'
-import { admitFolder, noteDiskFailure } from './new-folders.js'
+import { admitFolder } from './new-folders.js'
 import { offeredEpoch } from './offered-epoch.js'
 import {
   dropFollower,
@@ -105,8 +105,7 @@ export function onPrimary(
         const twoCopies = { ...state.twoCopies, isYielding: true } as const
         return stepDownAndFence({ ...state, twoCopies }, config, event.type)
       }
-      if (mayStandbyTakeOver(state)) return stepDownAndFence(state, config, event.type)
-      return stay(event.type === 'disk-failed' ? noteDiskFailure(state) : state)
+      return mayStandbyTakeOver(state) ? stepDownAndFence(state, config, event.type) : stay(state)
     case 'fenced':
       return event.epoch === state.epoch
         ? stepDownAndFence(state, config, 'renounced')

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import t from 'tap'
 import { peerOf } from '#lib/util/branded.js'
+import { windowMs } from '../scripted.js'
 import { ids } from '../world.js'
 import { open } from './pair.js'
 
@@ -30,6 +31,15 @@ async function openMixed(id, sync = 'always') {
   return pair
 }
 
+/** `a` is the primary, and both have turned the option off. */
+async function openPlain() {
+  const pair = await openMixed('a')
+  await pair.world.close('b')
+  pair.world.copies.b = 1
+  assert.ok(await pair.world.pairUp())
+  return pair
+}
+
 /** `a` still runs as solo primary, although `b` has answered calls after it. `b` is down, and `a` is cut off. */
 async function withReplacedPrimary() {
   const pair = await open()
@@ -49,6 +59,17 @@ async function withReplacedPrimary() {
   world.copies.b = 1
   return pair
 }
+
+t.test('the option can be turned on together with another window', async (t) => {
+  const { world, serves, end } = await openPlain()
+  await world.close('b')
+  world.copies.b = 2
+  world.overrides.b = { windowMs: 2 * windowMs }
+  t.ok(await world.pairUp())
+  world.kill('a')
+  t.ok(await serves())
+  await end()
+})
 
 t.test('a joiner with one copy confirms a solo primary', async (t) => {
   const pair = await open()
@@ -180,21 +201,32 @@ for (const oneCopy of ids) {
   }
 }
 
-for (const sync of ['always', 'interval']) {
-  t.test(`a primary with one copy, '${sync}' and a failing disk fills a new folder`, async (t) => {
-    const { world, check, serves, end, of } = await openMixed('a', sync)
-    world.kill('b')
-    assert.ok(await serves())
-    check.onLoss()
-    world.disks.b.wipe()
-    world.failDisk('a', 'broken', 20_000)
-    world.disks.a.permits.isFailing = true
-    world.start('b')
-    t.ok(await world.until(() => of('b').server.storage.status.state === 'ok', 5_000))
-    world.failDisk('a', undefined)
-    world.disks.a.permits.isFailing = false
-    await end()
-  })
+const diskFaults = {
+  'a failing vote file'(world, id, isOn) {
+    world.disks[id].permits.isFailing = isOn
+  },
+  'a failing disk'(world, id, isOn) {
+    world.disks[id].permits.isFailing = isOn
+    world.failDisk(id, isOn ? 'broken' : undefined, 20_000)
+  },
+}
+
+for (const oneCopy of ids) {
+  for (const [name, setFault] of Object.entries(diskFaults)) {
+    t.test(`a new folder gets the state, if ${oneCopy} has one copy and ${name}`, async (t) => {
+      const { world, check, serves, end, of } = await openMixed(oneCopy, 'interval')
+      world.kill('b')
+      assert.ok(await serves())
+      check.onLoss()
+      world.disks.b.wipe()
+      world.start('b')
+      assert.ok(await world.until(() => of('b').state.role === 'loading', 1_000, 0.02))
+      setFault(world, oneCopy, true)
+      t.ok(await world.until(() => of('b').server.replica.frames > 0, 4_000))
+      setFault(world, oneCopy, false)
+      await end()
+    })
+  }
 }
 
 t.test("a joiner gives up frames that a solo primary with 'interval' has lost", async (t) => {
@@ -221,11 +253,8 @@ for (const turnedOn of [['a'], ids]) {
   t.test(
     `the first join may fail if ${turnedOn.join(' and ')} had stopped for the option`,
     async (t) => {
-      const pair = await openMixed('a')
+      const pair = await openPlain()
       const { world, serves, end, of } = pair
-      await world.close('b')
-      world.copies.b = 1
-      assert.ok(await world.pairUp())
       for (const id of ['b', 'a']) await world.close(id)
       for (const id of turnedOn) world.copies[id] = 2
       world.start(...ids)
@@ -314,42 +343,57 @@ t.test('an empty joiner with one copy confirms a primary that has since admitted
   await end()
 })
 
-for (const oneCopy of ids) {
-  for (const [id, isRestarted] of ids.flatMap((id) => [
-    [id, false],
-    [id, true],
-  ])) {
-    const peer = isRestarted ? 'a restarted' : 'a running'
+/** `id` answers calls alone with a new folder. It returns with its former one, beside an empty witness. */
+async function expectWait(t, pair, id, beforeReturn) {
+  const { world, check, serves, end } = pair
+  world.kill(id)
+  const mountFormer = world.disks[id].snapshot()
+  check.onLoss()
+  world.disks[id].wipe()
+  assert.ok(await world.pairUp())
+  await world.run(200)
+  world.partition()
+  world.arbiter.cut(peerOf(id), true)
+  await world.run(1_000)
+  assert.ok(await serves())
+  world.kill(id)
+  const mountLater = world.disks[id].snapshot()
+  mountFormer()
+  beforeReturn(world)
+  emptyWitness(pair)
+  world.reconnect()
+  world.start(...ids)
+  await world.run(4_000)
+  t.equal(world.arbiter.record, undefined)
+  world.kill(id)
+  mountLater()
+  await end()
+}
+
+const peers = {
+  'a running peer'() {},
+  'a restarted peer': (world, peer) => world.kill(peer),
+  'a peer without its vote file'(world, peer) {
+    world.kill(peer)
+    world.disks[peer].permits.wipe()
+  },
+}
+
+for (const [name, prepare] of Object.entries(peers)) {
+  for (const [oneCopy, id] of ids.flatMap((one) => ids.map((other) => [one, other]))) {
     t.test(
-      `${peer} peer does not count a former folder of ${id}, if ${oneCopy} has one copy`,
-      async (t) => {
-        const pair = await openMixed(oneCopy)
-        const { world, check, serves, end } = pair
-        world.kill(id)
-        const mountFormer = world.disks[id].snapshot()
-        check.onLoss()
-        world.disks[id].wipe()
-        assert.ok(await world.pairUp())
-        await world.run(200)
-        world.partition()
-        world.arbiter.cut(peerOf(id), true)
-        await world.run(1_000)
-        assert.ok(await serves())
-        world.kill(id)
-        const mountLater = world.disks[id].snapshot()
-        mountFormer()
-        if (isRestarted) world.kill(peerOf(id))
-        emptyWitness(pair)
-        world.reconnect()
-        world.start(...ids)
-        await world.run(4_000)
-        t.equal(world.arbiter.record, undefined)
-        world.kill(id)
-        mountLater()
-        await end()
-      },
+      `${name} does not count a former folder of ${id}, if ${oneCopy} has one copy`,
+      async (t) =>
+        expectWait(t, await openMixed(oneCopy), id, (world) => prepare(world, peerOf(id))),
     )
   }
+
+  t.test(`${name} does not count one that returns with the option`, async (t) =>
+    expectWait(t, await openPlain(), 'b', (world) => {
+      world.copies.b = 2
+      prepare(world, 'a')
+    }),
+  )
 }
 
 t.test('a member that turns the option off still knows a former folder', async (t) => {
