@@ -45,7 +45,8 @@ export function discountFormerPeer(heard: HeardEvent, state: State, self: Member
 export function mayPeerBeFormer(state: State, self: MemberId): boolean {
   const [{ twoCopies, kept }, peer] = [state, peerOf(self)]
   const { hasTwoCopies, stored: other } = { ...state.peer?.presence }
-  const isUnknown = twoCopies ? twoCopies.formerWitness !== undefined : hasTwoCopies
+  const hasNotedNothing = twoCopies?.formerWitness !== undefined || foldersOf(state)[self] === 0
+  const isUnknown = twoCopies ? hasNotedNothing : hasTwoCopies
   const own = state.role === 'starting' ? state.stored : state
   if (!isUnknown || foldersOf(state)[peer] > 0 || !own || !('history' in own)) return false
   if (typeof kept === 'object' && kept.history === own.history)

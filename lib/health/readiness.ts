@@ -261,7 +261,7 @@ export function coldStartReason(
     return `${subject} has a backup, but ${heldBackupReason(state, self)}`
   const rivalry = otherHistoryReason(state, self)
   if (rivalry) return `${subject} ${has}, but ${rivalry}`
-  const lacks = state.twoCopies ? 'its vote file' : "the witness's record"
+  const lacks = state.twoCopies?.formerWitness ? 'its vote file' : "the witness's record"
   if (theirs?.role === 'starting' && mayPeerBeFormer(state, self))
     return `${subject} ${has}, but without ${lacks} it cannot tell whether ${other} has later calls in another folder; start ${other} and the witness with the folders that they last had, or stop ${other} and force ${subject}, which gives up such calls`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)

@@ -396,6 +396,13 @@ for (const [name, prepare] of Object.entries(peers)) {
   )
 }
 
+t.test('a member that turns the option on again does not count a former folder', async (t) =>
+  expectWait(t, await openPlain(), 'b', (world) => {
+    world.kill('a')
+    world.copies.a = 2
+  }),
+)
+
 t.test('a member that turns the option off still knows a former folder', async (t) => {
   const pair = await open()
   const { world, check, serves, end } = pair
