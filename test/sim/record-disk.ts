@@ -17,6 +17,8 @@ const nothing = new Uint8Array(0)
 
 export class SimDisk {
   isFailing = false
+  /** Only writes of data fail. */
+  isFull = false
   /** The paths of the files that were ever flipped. */
   readonly damaged = new Set<string>()
   readonly #wait: (clock: ClockPort, isWrite: boolean) => Promise<void>
@@ -102,12 +104,14 @@ export class SimDisk {
   }
 
   #create(path: string, step: () => Promise<void>): FileWriter {
-    const content: Content = { cached: nothing, durable: nothing }
+    const content: Content = this.#names.get(path) ?? { cached: nothing, durable: nothing }
+    content.cached = nothing
     this.#names.set(path, content)
     return {
       write: async (bytes) => {
         content.cached = bytes.slice(0, bytes.length >> 1)
         await step()
+        if (this.isFull) throw new Error('ENOSPC: simulated full disk')
         content.cached = bytes.slice()
       },
       sync: async () => {
