@@ -105,7 +105,7 @@ export class AtomicFile {
   async save(bytes: Uint8Array): Promise<void> {
     const tempPath = `${this.path}.new`
     try {
-      await this.#writeTemp(tempPath, bytes)
+      await this.#write(tempPath, bytes)
       this.#throwIfAbandoned()
     } catch (error) {
       throw new SaveError(true, error)
@@ -118,6 +118,12 @@ export class AtomicFile {
     }
   }
 
+  /** Empties the file in place, which also works on a full disk and in a folder that takes no new file. */
+  async truncate(): Promise<void> {
+    this.#throwIfAbandoned()
+    await this.#write(this.path, new Uint8Array(0))
+  }
+
   /** Makes running and later saves fail. A rename that has already started may still complete. */
   abandon(): void {
     this.#isAbandoned = true
@@ -127,11 +133,11 @@ export class AtomicFile {
     if (this.#isAbandoned) throw new Error('the write was cancelled')
   }
 
-  async #writeTemp(path: string, bytes: Uint8Array): Promise<void> {
+  async #write(path: string, bytes: Uint8Array): Promise<void> {
     const file = await this.#files.create(path)
     try {
       this.#throwIfAbandoned()
-      await file.write(bytes)
+      if (bytes.length > 0) await file.write(bytes)
       await file.sync()
     } finally {
       await file.close()

@@ -30,6 +30,11 @@ interface VoteStoreOptions {
   readonly folder: string
   readonly pair: string
   readonly member: MemberId
+  /**
+   * The member continues if a write fails. The file is then emptied, because outdated folder epochs would let
+   * a former folder count, and a damaged file does not.
+   */
+  readonly hasOneCopy: boolean
 }
 
 interface Listeners {
@@ -63,6 +68,7 @@ export class VoteStore {
   /** Set while the disk lacks something. A change replaces the object. */
   #wanted: Listeners | undefined
   #isWriting = false
+  #isOnDisk = false
 
   private constructor(options: VoteStoreOptions) {
     const { files, folder, pair, member } = options
@@ -92,6 +98,7 @@ export class VoteStore {
     const content = decodeRecordFile('vote', pair, bytes)
     if (typeof content !== 'string' && content.length >= voteBytes) {
       const fields = Buffer.from(content)
+      this.#isOnDisk = true
       this.inherited = epochOf(Math.max(this.#vote, fields.readUIntLE(0, voteBytes)))
       this.#vote = this.inherited
       const zeroAt = fields.indexOf(0, voteBytes)
@@ -148,7 +155,7 @@ export class VoteStore {
   }
 
   #write(): void {
-    const { pair, clock } = this.#options
+    const { pair, clock, hasOneCopy } = this.#options
     const wanted = this.#wanted
     if (wanted === undefined || this.#isWriting) return
     const [vote, folders] = [this.#vote, this.folders]
@@ -160,13 +167,15 @@ export class VoteStore {
     const onSaved = () => {
       if (this.#wanted === wanted) this.#wanted = undefined
       this.failure = undefined
+      this.#isOnDisk = true
       wanted.onVote?.(vote)
       if (folders) wanted.onFolders?.(folders)
       next()
     }
-    const onFailed = (error: unknown) => {
+    const onFailed = async (error: unknown) => {
       if (this.#wanted === undefined) return
       this.failure = `cannot write ${this.#file.path}: ${reasonOf(error)}`
+      if (hasOneCopy && this.#isOnDisk) await this.#file.truncate().catch(() => {})
       clock.setTimer(retryMs, next, 'periodic')
     }
     this.#isWriting = true

@@ -13,6 +13,7 @@ import { foldersOf, isNewFolder, mayPeerBeFormer } from '../core/former-folders.
 import { hasPeerOtherHistory, isHistoryInDoubt } from '../core/history-order.js'
 import { awaitsTail } from '../core/roles/election.js'
 import { mayBeForced } from '../core/roles/force.js'
+import { areFoldersStored } from '../core/roles/new-folders.js'
 import { noArbiter } from '../core/roles/new-witness.js'
 import type { Joiner, StartingState, State } from '../core/state.js'
 import { isAlive } from '../core/transition.js'
@@ -209,6 +210,9 @@ function primaryReadiness(
   if (peer.presence.role !== 'loading') return notReady(`${subject} is ${peer.presence.role}`)
   if (isArbiterUnreachable && awaitsWitness(state, peerOf(self)))
     return notReady(`${subject} ${newFolderReason}`)
+  const isAdmitted = state.admitted === peer.incarnation && state.mirror === undefined
+  if (state.awaitsFolders || (isAdmitted && !areFoldersStored(state)))
+    return notReady(`${subject} waits until both members have written their vote files`)
   if (mode !== 'pairing') return notReady(`${subject} is receiving the state`)
   return notReady(
     isArbiterUnreachable
@@ -262,7 +266,8 @@ export function coldStartReason(
   const rivalry = otherHistoryReason(state, self)
   if (rivalry) return `${subject} ${has}, but ${rivalry}`
   const lacks = state.twoCopies?.formerWitness ? 'its vote file' : "the witness's record"
-  if (theirs?.role === 'starting' && mayPeerBeFormer(state, self))
+  const isUnrecorded = state.twoCopies?.formerWitness || !arbiterRecord(state)
+  if (theirs?.role === 'starting' && isUnrecorded && mayPeerBeFormer(state, self))
     return `${subject} ${has}, but without ${lacks} it cannot tell whether ${other} has later calls in another folder; start ${other} and the witness with the folders that they last had, or stop ${other} and force ${subject}, which gives up such calls`
   const isPeerActive = theirs !== undefined && !['starting', 'stopped'].includes(theirs.role)
   const mayVote = theirs?.ballot && !('hasGivenWay' in (theirs.stored ?? {}))

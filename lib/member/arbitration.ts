@@ -70,9 +70,12 @@ export class Arbitration<State> {
   get problems(): ProblemMessages {
     const { votes, runtime } = this.#assembly
     const failure = mayKeepTwoCopies(runtime.state) && votes?.failure
+    const effect = runtime.config.hasTwoCopies
+      ? 'might not continue without its peer, and joins wait if a folder is new or the option is being turned on'
+      : "might not recognize its peer's former folder"
     return {
       ...(failure && {
-        'vote-failing': `${failure}; after a restart, this member might not continue without its peer, and joins wait once any party has a new folder. Check the disk`,
+        'vote-failing': `${failure}; after a restart, this member ${effect}. Check the disk`,
       }),
       'arbiter-unreachable': this.#whyUnreachable,
       'arbiter-unwritable': this.#claims?.writeFailure,
@@ -115,7 +118,9 @@ export class Arbitration<State> {
     if (folder === undefined) return
     const place = { files: memberFiles, clock: systemClock, folder, pair, member }
     this.#assembly.permits = await PermitStore.open({ ...place, onError: this.#owner.fault })
-    if (storage) this.#assembly.votes = await VoteStore.open({ ...place, folder: storage.folder })
+    if (storage === undefined) return
+    const hasOneCopy = !this.#assembly.runtime.config.hasTwoCopies
+    this.#assembly.votes = await VoteStore.open({ ...place, folder: storage.folder, hasOneCopy })
   }
 
   /** Starts the background check of the record file. */

@@ -231,7 +231,9 @@ export class SimMember<App> implements SimEndOwner {
         this.#assembly.permits = await PermitStore.open(place)
         const storage = this.#pair.options.storage?.(id)
         const votes = storage?.hasVoteFile && storage.disk.permits.filesOf(clock)
-        if (votes) this.#assembly.votes = await VoteStore.open({ ...place, files: votes })
+        const hasOneCopy = !this.runtime.config.hasTwoCopies
+        if (votes)
+          this.#assembly.votes = await VoteStore.open({ ...place, files: votes, hasOneCopy })
         this.act(() => this.#assembly.begin())
       },
       // Equivalent to an exit and a restart, because no peer knows this incarnation yet.

@@ -4,7 +4,7 @@ import t from 'tap'
 import { needsVote } from '#lib/core/cold-start.js'
 import { isFormerRecord, isNewFolder } from '#lib/core/former-folders.js'
 import { presenceOf } from '#lib/core/presence.js'
-import { coldStartReason } from '#lib/health/readiness.js'
+import { coldStartReason, readinessOf } from '#lib/health/readiness.js'
 import { epochOf } from '#lib/util/branded.js'
 import { lostFolderEpochs, noFolderEpochs } from '#lib/util/folder-epochs.js'
 import { decodePresence, encodePresence } from '#lib/wire/presence.js'
@@ -96,6 +96,7 @@ t.test('a log without a folder epoch counts until its disk has the new epoch', a
   const next = { ...folders, b: 103 }
   t.match(core.state, { mode: 'solo', mirror: other, folders: next })
   const waiting = core.state
+  t.match(readinessOf(waiting, 'a').because, /b waits until both members have written/)
   const echo = heard(joiner({ epoch: epochOf(103), folders: next }))
   const stored = { type: 'folders-stored', folders: next } as const
   const modeAfter = (...inputs) => new Core(a, waiting).apply(...inputs).state.mode
@@ -248,7 +249,7 @@ t.test('nor does it claim after a comparison of the disks', async (t) => {
   t.notOk(claims(replaced))
 })
 
-t.test('heartbeats carry the folder epochs only to a peer with two copies', async (t) => {
+t.test('heartbeats carry the folder epochs only to a peer that keeps them', async (t) => {
   const known = knowing({ a: 2 ** 48 - 1, b: 2 ** 47 })
   const joining = loading({ ...known, logEpoch: 2 ** 48 - 2, peer: peer(leader()) })
   for (const state of [joining, solo(joiner(), known)]) {

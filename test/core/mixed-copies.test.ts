@@ -103,6 +103,7 @@ for (const [copies, config, own, said] of [
     const next = { ...own.folders, b: core.grant().epoch }
     t.strictSame([core.state.epoch, core.last('store-folders').folders], [103, next])
     t.notOk(isServed(core.apply({ type: 'folders-stored', folders: next }, asked)))
+    t.match(readinessOf(core.state, 'a').because, /b waits until both members have written/)
     const echo = joiner({ ...said, folders: next, logEpoch: 0, epoch: epochOf(103) })
     t.ok(isServed(core.apply(heard(echo), asked)))
   })

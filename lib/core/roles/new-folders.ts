@@ -149,9 +149,10 @@ export function areFoldersStored(
   const known = foldersOf(state)
   const isUsual = !isFirstJoin && logEpoch >= Math.max(...Object.values(known))
   const stored = [state.storedFolders ?? noFolderEpochs, state.peer?.presence.folders]
-  return stored.every(
-    (each) => areSameFolders(each, known) || (isUsual && areSameFolders(each, lostFolderEpochs)),
-  )
+  // A primary with one copy may lack its own value, which its joiner still has.
+  const has = (each?: FolderEpochs) =>
+    areSameFolders(each, state.twoCopies ? known : laterFolders(known, each))
+  return stored.every((each) => has(each) || (isUsual && areSameFolders(each, lostFolderEpochs)))
 }
 
 /** Undefined if the transfer to `joiner` may begin. Otherwise the step that leads to that. */

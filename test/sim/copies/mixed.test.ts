@@ -229,6 +229,23 @@ for (const oneCopy of ids) {
   }
 }
 
+t.test('a primary with one copy, no vote file and a failed disk hands over', async (t) => {
+  const { world, serves, end } = await openMixed('a')
+  const { permits } = world.disks.a
+  world.kill('b')
+  assert.ok(await serves())
+  world.kill('a')
+  permits.wipe()
+  world.start('a')
+  assert.ok(await world.until(() => world.pair.primary, 5_000, 0.02))
+  diskFaults['a failing disk'](world, 'a', true)
+  await world.run(2_000)
+  world.start('b')
+  t.ok(await serves())
+  diskFaults['a failing disk'](world, 'a', false)
+  await end()
+})
+
 t.test("a joiner gives up frames that a solo primary with 'interval' has lost", async (t) => {
   const { world, serves, end, of } = await openMixed('a', 'interval')
   const durable = (id) => of(id).server.storage.log.durable.frames
@@ -394,6 +411,18 @@ for (const [name, prepare] of Object.entries(peers)) {
       prepare(world, 'a')
     }),
   )
+}
+
+for (const oneCopy of ids) {
+  t.test(`an outdated vote file of ${oneCopy} with one copy counts no former folder`, async (t) => {
+    const pair = await openMixed(oneCopy)
+    const { permits } = pair.world.disks[oneCopy]
+    permits.isFull = true
+    await expectWait(t, pair, peerOf(oneCopy), (world) => {
+      world.cutPower(oneCopy)
+      permits.isFull = false
+    })
+  })
 }
 
 t.test('a member that turns the option on again does not count a former folder', async (t) =>
