@@ -64,11 +64,11 @@ function startsBackup(isDue: (state, peers) => boolean): Pick<Canary, 'mode' | '
   return { mode: 'copies', wraps: { step } }
 }
 
-/** A starting member forgets some of the folder epochs that its disk has. */
-function forgetsFolders(zeros): Pick<Canary, 'mode' | 'wraps'> {
+/** A starting member has earlier folder epochs than its disk. A member's 0 would make it cautious. */
+function forgetsFolders(earlier): Pick<Canary, 'mode' | 'wraps'> {
   const forget = (event) =>
     event.type === 'opened' && event.folders
-      ? { ...event, folders: { ...event.folders, ...zeros } }
+      ? { ...event, folders: { ...event.folders, ...earlier } }
       : event
   return { mode: 'copies', wraps: changing(forget) }
 }
@@ -217,7 +217,9 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
     ...inState((state) => {
       // The folder epochs would also hide the former witness's record.
       const { formerWitness, ...twoCopies } = state.twoCopies ?? {}
-      return formerWitness === undefined ? state : { ...state, twoCopies, folders: undefined }
+      return formerWitness === undefined
+        ? state
+        : { ...state, twoCopies, folders: { a: 1, b: 1, witness: 0 } }
     }),
   },
   'backup-overrules-tail': {
@@ -276,7 +278,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
       return salvaged ? { ...state, twoCopies } : state
     }),
   },
-  'former-log-votes': { breaks: 'S2', firstSeed: 4, ...forgetsFolders({ a: 0, b: 0 }) },
+  'former-log-votes': { breaks: 'S2', firstSeed: 4, ...forgetsFolders({ a: 1, b: 1 }) },
   'former-log-claims': { breaks: 'S2', ...overlooksFolders() },
   'former-record-counts': { breaks: 'S2', firstSeed: 20, ...forgetsFolders({ witness: 0 }) },
   'lost-vote-file-trusts-peer': {
