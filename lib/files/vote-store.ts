@@ -80,7 +80,8 @@ export class VoteStore {
   static async open(options: VoteStoreOptions): Promise<VoteStore> {
     const store = new VoteStore(options)
     await store.#load()
-    store.mayBeReplaced = store.witness === undefined
+    // With one copy, a missing file only makes the member cautious.
+    store.mayBeReplaced = store.witness === undefined && !options.hasOneCopy
     return store
   }
 
