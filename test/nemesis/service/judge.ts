@@ -53,7 +53,18 @@ export function judge(
     duplicated: ids.length - new Set(ids).size,
     violations: [
       ...violations(remaining, ids, { mayFail: true }),
-      ...failed.slice(0, 10).map(({ id, code }) => `${id ?? 'a query'} failed with ${code}`),
+      ...failed.slice(0, 10).map((each) => describeFailure(each, operations)),
     ],
   }
+}
+
+/** The rate during a refused call's wait shows whether the pair was overloaded. */
+function describeFailure(failure: Operation, operations: readonly Operation[]): string {
+  const { id = 'a query', code, beganAt, endedAt } = failure
+  const text = `${id} failed with ${code}`
+  if (code !== 'ERR_HOTPAIR_OVERLOADED') return text
+  const answers = operations.filter(
+    (each) => each.value !== undefined && each.endedAt > beganAt && each.endedAt <= endedAt,
+  )
+  return `${text} after ${Math.round(endedAt - beganAt)} ms, in which ${answers.length} were answered`
 }
