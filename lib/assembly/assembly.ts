@@ -123,6 +123,7 @@ export class Assembly<State> implements LoopPort {
       hangAfterMs: () => this.server.agreement.hangAfterMs,
     })
     const { storage } = server
+    const blocker = () => this.votes?.logBlocker
     const isGateOpen = () => this.#unit?.isGateOpen() ?? false
     const invariants = new InvariantWatch(server.clock, {
       brokenInvariant: () => this.brokenInvariant(),
@@ -152,7 +153,7 @@ export class Assembly<State> implements LoopPort {
         orphaned: owner.orphaned,
         skipped: (frame) => owner.emit({ type: 'skipped', ...frame }),
       },
-      storage && ((storageOwner) => new Storage(storage, storageOwner)),
+      storage && ((storageOwner) => new Storage({ ...storage, blocker }, storageOwner)),
     )
     const config = {
       ...coreConfigOf(core, server.ackTimeoutMs),
@@ -427,7 +428,10 @@ export class Assembly<State> implements LoopPort {
       },
       votes: {
         store: (...args) => this.votes?.store(...args),
-        storeFolders: (...args) => this.votes?.storeFolders(...args),
+        storeFolders: (folders, onStored) =>
+          this.votes ? this.votes.storeFolders(folders, onStored) : onStored(folders),
+        bypassFolders: () =>
+          this.votes?.bypassFolders(this.server.storage?.status.state === 'failing'),
         storeHistory: (history) => this.votes?.storeHistory(history),
         storeWitness: (isCurrent) =>
           this.votes?.storeWitness(isCurrent ? this.negotiation.arbiter : noArbiter),

@@ -395,7 +395,7 @@ export interface CommonState {
   readonly twoCopies?: TwoCopies
   /** The folder epochs that this member goes by while either member has two copies. Absent: all are 0. */
   readonly folders?: FolderEpochs
-  /** What its disk has of them. With one copy, also what it has given up waiting for. */
+  /** What its disk has of them. Unless both have two copies, also what it has given up waiting for. */
   readonly storedFolders?: FolderEpochs
 }
 

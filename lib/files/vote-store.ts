@@ -10,7 +10,14 @@
 
 import { PairError, reasonOf } from '../api/errors.js'
 import type { ClockPort } from '../ports/clock.js'
-import { type Epoch, epochOf, type HistoryId, type MemberId, millis } from '../util/branded.js'
+import {
+  type Epoch,
+  epochOf,
+  type HistoryId,
+  type MemberId,
+  millis,
+  peerOf,
+} from '../util/branded.js'
 import {
   type FolderEpochs,
   folderParties,
@@ -30,10 +37,7 @@ interface VoteStoreOptions {
   readonly folder: string
   readonly pair: string
   readonly member: MemberId
-  /**
-   * The member continues if a write fails. The file is then emptied, because outdated folder epochs would let
-   * a former folder count, and a damaged file does not.
-   */
+  /** The file is emptied if a write fails, because outdated folder epochs would let a former folder count. */
   readonly hasOneCopy: boolean
 }
 
@@ -69,6 +73,10 @@ export class VoteStore {
   #wanted: Listeners | undefined
   #isWriting = false
   #isOnDisk = false
+  /** The peer's earliest folder epoch that the file may have, or 0 if it has none. */
+  #peerEpoch = 0
+  /** The member has continued although the file is outdated. */
+  #isBypassed = false
 
   private constructor(options: VoteStoreOptions) {
     const { files, folder, pair, member } = options
@@ -93,7 +101,11 @@ export class VoteStore {
 
   async #load(): Promise<void> {
     const { pair, clock } = this.#options
-    const bytes = await this.#read().catch(() => new Uint8Array(0))
+    const bytes = await this.#read().catch(() => {
+      this.#isOnDisk = true
+      this.#peerEpoch = 1
+      return new Uint8Array(0)
+    })
     if (this.#wanted === undefined) this.witness = undefined
     if (bytes === undefined) return
     const content = decodeRecordFile('vote', pair, bytes)
@@ -108,6 +120,7 @@ export class VoteStore {
       const rest = fields.subarray(end + 1)
       const hasFolders = rest.length >= foldersBytes
       if (hasFolders) this.folders = readFolderEpochs((index) => rest.readUIntLE(6 * index, 6))
+      this.#peerEpoch = this.#peerEpochOf(this.folders)
       const history = rest.subarray(hasFolders ? foldersBytes : 0)
       this.history = history.length === historyBytes ? historyFromBytes(history) : undefined
       return
@@ -144,6 +157,30 @@ export class VoteStore {
     this.#write()
   }
 
+  /** See the effect `bypass-folders`. */
+  bypassFolders(isLogFailing: boolean): void {
+    const onStored = this.#wanted?.onFolders
+    if (!onStored || !this.folders || (this.#isOutdated && !isLogFailing)) return
+    this.#isBypassed = this.#isOutdated
+    onStored(this.folders)
+  }
+
+  /** Why the log may not be written. A restart would trust the outdated file beside the later log. */
+  get logBlocker(): string | undefined {
+    if (!this.#isBypassed || !this.#isOutdated) return undefined
+    return this.failure ?? `the write of ${this.#file.path} has not ended`
+  }
+
+  /** Without its peer's value, a member with one copy goes by its own log, which is safe. */
+  get #isOutdated(): boolean {
+    if (!this.#options.hasOneCopy) return this.#wanted?.onFolders !== undefined
+    return this.#peerEpoch > 0 && this.#peerEpoch < this.#peerEpochOf(this.folders)
+  }
+
+  #peerEpochOf(folders: FolderEpochs | undefined): number {
+    return folders?.[peerOf(this.#options.member)] ?? 0
+  }
+
   storeHistory(history: HistoryId | undefined): void {
     this.history = history
     this.#wanted = { ...this.#wanted }
@@ -169,6 +206,8 @@ export class VoteStore {
       if (this.#wanted === wanted) this.#wanted = undefined
       this.failure = undefined
       this.#isOnDisk = true
+      this.#peerEpoch = this.#peerEpochOf(folders)
+      this.#isBypassed &&= this.#isOutdated
       wanted.onVote?.(vote)
       if (folders) wanted.onFolders?.(folders)
       next()
@@ -176,13 +215,21 @@ export class VoteStore {
     const onFailed = async (error: unknown) => {
       if (this.#wanted === undefined) return
       this.failure = `cannot write ${this.#file.path}: ${reasonOf(error)}`
-      if (hasOneCopy && this.#isOnDisk) await this.#file.truncate().catch(() => {})
+      if (hasOneCopy && (this.#isOnDisk || this.#isOutdated)) await this.#empty().catch(() => {})
       clock.setTimer(retryMs, next, 'periodic')
     }
     this.#isWriting = true
+    // A write that fails may still have replaced the file.
+    this.#peerEpoch ||= this.#peerEpochOf(folders)
     this.#file
       .save(encodeRecordFile('vote', pair, content))
       .then(() => clock.defer(onSaved), onFailed)
+  }
+
+  async #empty(): Promise<void> {
+    await this.#file.truncate()
+    this.#peerEpoch = 0
+    this.#isBypassed = false
   }
 }
 

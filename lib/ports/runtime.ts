@@ -53,6 +53,8 @@ export interface VotePort {
   storeWitness(isCurrent: boolean): void
   /** Calls `onStored` once the disk has them, or with what has replaced them meanwhile. */
   storeFolders(folders: FolderEpochs, onStored: (folders: FolderEpochs) => void): void
+  /** See the effect `bypass-folders`. */
+  bypassFolders(): void
   /** See the effect `store-history`. */
   storeHistory(history: HistoryId | undefined): void
 }

@@ -37,6 +37,7 @@ type RuntimeEffectType =
   | 'store-vote'
   | 'store-witness'
   | 'store-folders'
+  | 'bypass-folders'
   | 'store-history'
   | 'emit-role'
   | 'emit-mode'

@@ -214,6 +214,8 @@ export class Runtime {
         return this.#ports.votes?.storeFolders(effect.folders, (folders) =>
           this.post({ type: 'folders-stored', folders }),
         )
+      case 'bypass-folders':
+        return this.#ports.votes?.bypassFolders()
       case 'store-history':
         return this.#ports.votes?.storeHistory(effect.history)
       case 'read-arbiter':

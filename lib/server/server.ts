@@ -478,7 +478,9 @@ export class Server<State> implements ServerPort {
    */
   get #mayAbandonDisk(): boolean {
     if (!this.storage?.isBlocked || !this.versions.peerSupports('staleSoloFlags')) return false
-    if (this.storage.isClosedOnDisk || this.secondCopy) return false
+    if (this.storage.isClosedOnDisk) return false
+    // Two such members could not vote while the earlier log says solo.
+    if (this.secondCopy && this.versions.hasPeerTwoCopies) return false
     const { arbiter = 'none' } = this.#options.settings ?? {}
     const isShared = arbiter !== 'none' && arbiter === this.peerHello?.settings['arbiter']
     return isShared && this.versions.reportsDurableFrames && this.#canRejoin

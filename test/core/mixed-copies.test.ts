@@ -109,20 +109,25 @@ for (const [copies, config, own, said] of [
   })
 }
 
-t.test('a member with one copy waits for its disk only for a second', async (t) => {
-  const said = joiner({ hasTwoCopies: true, folders: noFolderEpochs })
-  const from = primary({ kept: ownRecord, peer: peer(said), mirror: undefined })
-  const core = new Core(plainA, from).apply(asked)
-  core.grant()
-  t.strictSame(core.last('set-timer'), { type: 'set-timer', name: 'folders', delay: 1_000 })
-  const next = { ...noFolderEpochs, b: 103 }
-  t.notOk(isServed(core.apply(heard({ ...said, folders: next }), asked)))
-  core.apply(timer('folders'), { type: 'folders-stored', folders: noFolderEpochs })
-  t.strictSame(presenceOf(core.state, plainA).folders, next)
-  t.ok(isServed(core.apply(asked)))
-  const unstored = standby({ twoCopies, folders, peer: peer(leader()) })
-  t.equal(decide(unstored, timer('folders'), b).state.storedFolders, undefined, 'with two copies')
-})
+t.test(
+  'a member of a mixed pair asks each second whether it may do without its vote file',
+  async (t) => {
+    const said = joiner({ hasTwoCopies: true, folders: noFolderEpochs })
+    const from = primary({ kept: ownRecord, peer: peer(said), mirror: undefined })
+    const core = new Core(plainA, from).apply(asked)
+    core.grant()
+    t.strictSame(core.last('set-timer'), { type: 'set-timer', name: 'folders', delay: 1_000 })
+    const next = { ...noFolderEpochs, b: 103 }
+    t.notOk(isServed(core.apply(heard({ ...said, folders: next }), asked)))
+    const again = core.last('set-timer')
+    const overdue = (state, config) => decide(state, timer('folders'), config).effects
+    t.strictSame(overdue(core.state, plainA), [{ type: 'bypass-folders' }, again])
+    t.ok(isServed(core.apply({ type: 'folders-stored', folders: next }, asked)))
+    t.strictSame(overdue(core.state, plainA), [], 'once they are stored')
+    const unstored = standby({ twoCopies, folders, peer: peer(leader()) })
+    t.strictSame(overdue(unstored, b), [again], 'if both have two copies')
+  },
+)
 
 t.test('a member announces the folder epochs only to a peer that can read them', async (t) => {
   const announced = (own, said) =>

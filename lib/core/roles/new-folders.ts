@@ -34,7 +34,7 @@ import { chain, go, nextOwnEpoch, recordOf, stay } from '../transition.js'
 /** Each replacement of the witness's folder puts its epoch one further above that of the logs. */
 const maxWitnessLead = 1_000
 
-/** A member with one copy can work without a disk, and a primary then needs its joiner most. */
+/** A primary whose disk fails needs its joiner most, and one with one copy can take over from memory. */
 const diskPatience: Effect = { type: 'set-timer', name: 'folders', delay: millis(1_000) }
 
 /** A primary with one copy restores a lost record without a new folder epoch. */
@@ -84,11 +84,10 @@ function upTo(epoch: number, { a, b, witness }: FolderEpochs): FolderEpochs {
 export function storeFolders<Of extends State>(state: Of, folders: FolderEpochs): Transition<Of> {
   const known = foldersOf(state)
   if (areSameFolders(known, folders)) return stay(state)
-  const stored = go({ ...state, folders }, { type: 'store-folders', folders })
-  if (!state.twoCopies) return go(stored.state, ...stored.effects, diskPatience)
   // The record that a follower has read may be a former one now, or no longer.
-  const isDue = state.role !== 'primary' && known.witness !== folders.witness
-  return isDue ? go(stored.state, ...stored.effects, { type: 'read-arbiter' }) : stored
+  const isDue = state.twoCopies && state.role !== 'primary' && known.witness !== folders.witness
+  const reread: Effect[] = isDue ? [{ type: 'read-arbiter' }] : []
+  return go({ ...state, folders }, { type: 'store-folders', folders }, ...reread, diskPatience)
 }
 
 /**
@@ -125,13 +124,15 @@ function isWitnessKnown(folderEpoch: number): boolean {
 }
 
 export function onFoldersStored(state: State, storedFolders: FolderEpochs): Transition<State> {
-  // With one copy, it may already have stopped waiting for a later write.
-  const isOvertaken = !state.twoCopies && !areSameFolders(state.folders, storedFolders)
-  return stay(state.role === 'stopped' || isOvertaken ? state : { ...state, storedFolders })
+  return stay(state.role === 'stopped' ? state : { ...state, storedFolders })
 }
 
 export function onFoldersOverdue(state: State): Transition<State> {
-  return state.twoCopies ? stay(state) : onFoldersStored(state, foldersOf(state))
+  if (state.role === 'stopped' || areSameFolders(state.folders, state.storedFolders))
+    return stay(state)
+  return doBothKeepTwoCopies(state)
+    ? go(state, diskPatience)
+    : go(state, { type: 'bypass-folders' }, diskPatience)
 }
 
 function doBothKeepTwoCopies({ twoCopies, peer }: State): boolean {

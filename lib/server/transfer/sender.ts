@@ -21,7 +21,8 @@ import { Snapshots } from './snapshot.js'
 import type { TransferStorage } from './stored.js'
 
 const postponedReason = 'not at the moment'
-const diskFailingReason = "the primary's disk cannot store the state"
+const diskFailingReason =
+  "the primary's disk cannot store the state; repair it, or choose one copy by starting the peer without storage.copies"
 
 type Current =
   /** Granted to a follower whose results have differed. It is answered only for a switchover. */
@@ -263,7 +264,7 @@ export class TransferSender<State> implements SenderPort {
   }
 
   #transferFor({ requestNo, link }: Pick<Transfer, 'requestNo' | 'link'>): Transfer {
-    const { replica, peer, durability, options } = this.#context
+    const { replica, peer, durability, options, versions } = this.#context
     let outbound: OutboundStream | undefined
     return {
       requestNo,
@@ -282,10 +283,10 @@ export class TransferSender<State> implements SenderPort {
           if (outbound && outbound === this.#primary.outbound) this.#begin(outbound, link, snapshot)
         }
         if (snapshot === undefined || !durability.secondCopy) return begin()
-        // The follower could not cut a frame out of a snapshot, so this disk must not lose one.
+        // A follower with two copies counts a snapshot as committed, so this disk must not lose a frame of it.
         void durability.checkpoint().then((isStored) =>
           options.clock.defer(() => {
-            if (isStored) begin()
+            if (isStored || !versions.hasPeerTwoCopies) begin()
             else if (outbound === this.#primary.outbound) this.#fail(requestNo, diskFailingReason)
           }),
         )

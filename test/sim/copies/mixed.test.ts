@@ -1,5 +1,5 @@
 // suite: integration, computing
-/** The witness loses its record while only one member has two copies (docs/PROTOCOL.md#restoring-a-lost-record). */
+/** Disks fail or are replaced while only one member has two copies (docs/TWO-COPIES.md#turning-it-on-and-off). */
 
 import assert from 'node:assert/strict'
 import t from 'tap'
@@ -202,8 +202,8 @@ for (const oneCopy of ids) {
 }
 
 const diskFaults = {
-  'a failing vote file'(world, id, isOn) {
-    world.disks[id].permits.isFailing = isOn
+  'no room for its vote file'(world, id, isOn) {
+    world.disks[id].permits.isFull = isOn
   },
   'a failing disk'(world, id, isOn) {
     world.disks[id].permits.isFailing = isOn
@@ -228,6 +228,115 @@ for (const oneCopy of ids) {
     })
   }
 }
+
+t.test('a new folder waits for a vote file that can be neither written nor emptied', async (t) => {
+  const { world, check, serves, end, of } = await openMixed('a')
+  world.kill('b')
+  check.onLoss()
+  world.disks.b.wipe()
+  world.disks.a.permits.isFailing = true
+  world.start('b')
+  await world.run(3_000)
+  t.equal(of('b').server.replica.frames, 0)
+  t.ok(await serves(1_000))
+  world.disks.a.permits.isFailing = false
+  await end()
+})
+
+for (const oneCopy of ids) {
+  t.test(
+    `a repaired log waits for an outdated vote file, if ${oneCopy} has one copy`,
+    async (t) => {
+      const { world, check, serves, end, of } = await openMixed(oneCopy)
+      const { log } = of('a').server.storage
+      world.kill('b')
+      assert.ok(await serves())
+      check.onLoss()
+      world.disks.b.wipe()
+      diskFaults['a failing disk'](world, 'a', true)
+      world.start('b')
+      t.ok(await world.until(() => world.pair.primary?.id === 'b', 6_000))
+      const { writes } = log
+      world.disks.a.fault = undefined
+      await world.run(3_000)
+      t.equal(log.writes, writes)
+      t.match(log.failure, /cannot write .*\.vote/)
+      diskFaults['a failing disk'](world, 'a', false)
+      await end()
+    },
+  )
+}
+
+for (const fault of ['broken', 'full', 'stalled']) {
+  t.test(`a solo primary whose disk is ${fault} hands over to a peer with one copy`, async (t) => {
+    const { world, serves, end } = await openMixed('b')
+    world.kill('b')
+    assert.ok(await serves())
+    world.failDisk('a', fault, 20_000)
+    await world.run(2_000)
+    world.start('b')
+    t.ok(await serves(3_000))
+    t.equal(world.pair.primary.id, 'b')
+    world.failDisk('a', undefined)
+    await end()
+  })
+}
+
+const waysToOneDisk = {
+  "the peer's disk is lost"({ world, check }) {
+    check.onLoss()
+    world.disks.b.wipe()
+  },
+  async 'the tail is lost'({ world, check }) {
+    check.onLoss()
+    world.arbiter.setDown(true)
+    world.tail.disk.wipe()
+    world.arbiter.setDown(false)
+    await world.run(3_000)
+  },
+  async 'it was forced'({ world }) {
+    world.arbiter.setDown(true)
+    await world.run(1_500)
+    world.judge.excuses.isInDoubt = true
+    world.force('a')
+    await world.run(500)
+    world.arbiter.setDown(false)
+    await world.run(2_000)
+  },
+}
+
+for (const [name, leaveOneDisk] of Object.entries(waysToOneDisk)) {
+  t.test(`choosing one copy saves the state of a failed disk after ${name}`, async (t) => {
+    const pair = await open()
+    const { world, serves, end, of } = pair
+    world.kill('b')
+    assert.ok(await serves())
+    await leaveOneDisk(pair)
+    assert.ok(await serves())
+    const { history } = of('a').state
+    diskFaults['a failing disk'](world, 'a', true)
+    await world.run(500)
+    world.start('b')
+    t.notOk(await serves(3_000), 'the last calls would have no second copy')
+    await world.close('b')
+    world.copies.b = 1
+    world.start('b')
+    t.ok(await serves(5_000))
+    t.match(of('b').state, { role: 'primary', history })
+    diskFaults['a failing disk'](world, 'a', false)
+    await world.close('b')
+    world.copies.b = 2
+    await end()
+    t.equal(world.judge.lostInputs, 0)
+  })
+}
+
+t.test('a member without storage can join one with two copies', async (t) => {
+  const { world } = await openMixed('b')
+  await world.close('b')
+  world.hasStorage.b = false
+  t.ok(await world.pairUp())
+})
 
 t.test('a primary with one copy, no vote file and a failed disk hands over', async (t) => {
   const { world, serves, end } = await openMixed('a')
