@@ -87,12 +87,23 @@ export class OverloadDetector {
   #initial = 0
   #peak = 0
   #rises = 0
+  /** The largest backlog of about the last `maxQueueMs`. */
+  #recentPeak = 0
+  #recentPeakAt = 0
+
+  /** Call when a call begins to wait. */
+  onQueued(backlog: number, now: number, maxQueueMs: number): void {
+    if (backlog < this.#recentPeak && now - this.#recentPeakAt <= maxQueueMs) return
+    this.#recentPeak = backlog
+    this.#recentPeakAt = now
+  }
 
   refuses({ since, waitedMs, backlog }: Wait, now: number, maxQueueMs: number): boolean {
     if (waitedMs <= maxQueueMs / 2) return false
     if (since > this.#seenAt) {
-      this.#initial = backlog
-      this.#peak = backlog
+      // A backlog that is being worked off rises a little with each pause in the answers.
+      this.#initial = Math.max(backlog, this.#recentPeak)
+      this.#peak = this.#initial
       this.#rises = 0
     } else if (backlog > this.#peak) {
       this.#peak = backlog

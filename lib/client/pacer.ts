@@ -71,6 +71,7 @@ export class Pacer {
     call.batch = call.http ? Number.NaN : this.#batch
     call.queuedAt = this.#queueClock.read(call.waitsSince)
     call.waitedMs = 0
+    this.#detector.onQueued(this.#backlog(), call.waitsSince, this.#options.endpoints.maxQueueMs)
   }
 
   endBatch(): void {

@@ -10,10 +10,10 @@ import { failureOf } from './support.js'
 const workMs = 25
 
 /** A call takes its time only at its first run, because both members share one virtual clock. */
-async function start(strict: boolean, ms = workMs) {
+async function start(strict: boolean, ms: number | (() => number) = workMs) {
   const runs: number[] = []
   const work = (id: number) => {
-    if (!runs.includes(id)) pair.clock.spend(ms)
+    if (!runs.includes(id)) pair.clock.spend(typeof ms === 'number' ? ms : ms())
     runs.push(id)
   }
   const service = defineService({
@@ -118,6 +118,29 @@ t.test('a backlog that does not grow is answered whole', async (t) => {
   const waiting = []
   while (waiting.push(call()) < 140) await pair.advance(2 * workMs)
   await t.resolves(pair.run(Promise.all(waiting)), 'calls during an outage')
+})
+
+t.test('a slow moment while the backlog of an outage shrinks causes no refusal', async (t) => {
+  const isSlow = () => pair.nowMs > endsAt + 400 && pair.nowMs < endsAt + 900
+  const { pair } = await start(true, () => (isSlow() ? 18 : 3))
+  const [client, startedAt] = [pair.connect(), pair.nowMs]
+  const endsAt = startedAt + 2_500
+  const calls = []
+  let [pending, due] = [0, startedAt]
+  for (const member of ['a', 'b'] as const) pair.stop(member, endsAt - startedAt)
+  while (pair.nowMs < endsAt + 1_700) {
+    for (; due <= pair.nowMs; due += 6) {
+      if (pending === 200) continue
+      pending += 1
+      calls.push(failureOf(client.call('call', calls.length)).finally(() => pending--))
+    }
+    await pair.advance(2)
+  }
+  const ends = await pair.run(Promise.all(calls))
+  t.same(
+    ends.filter((end) => typeof end === 'string'),
+    [],
+  )
 })
 
 t.test('without strict, patient callers are not refused', async (t) => {

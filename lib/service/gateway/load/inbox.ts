@@ -104,8 +104,10 @@ export class Inbox {
         this.parts.load.count(reason, Math.min(request[reason], maxReported))
       this.parts.load.onAbandoned(request.abandoned)
     } else {
-      this.#entries.push(new Entry(this, { request, data }, this.#timeoutMs))
-      this.parts.load.backlog += 1
+      const [{ load }, entry] = [this.parts, new Entry(this, { request, data }, this.#timeoutMs)]
+      this.#entries.push(entry)
+      load.backlog += 1
+      load.detector.onQueued(load.backlog, entry.since, load.maxQueueMs)
       this.#bytes += data.length + entryBytes
     }
   }
