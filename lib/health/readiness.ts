@@ -7,7 +7,7 @@
 import type { Role } from '../api/events.js'
 import type { Problem } from '../api/problems.js'
 import type { Readiness } from '../api/status.js'
-import { arbiterRecord } from '../core/claims.js'
+import { arbiterRecord, needsSecondDisk } from '../core/claims.js'
 import { isBackupHeld, mayKeepTwoCopies, needsVote } from '../core/cold-start.js'
 import { foldersOf, isNewFolder, mayPeerBeFormer } from '../core/former-folders.js'
 import { hasPeerOtherHistory, isHistoryInDoubt } from '../core/history-order.js'
@@ -153,10 +153,7 @@ function roleReadiness(state: State, self: MemberId, conditions: Conditions): Re
     return notReady(`member ${observer} is an observer and never takes over`)
   }
   if (isRecordLost && (state.role === 'primary' || state.role === 'standby')) {
-    const effect = mayBeForced(state)
-      ? `member ${self} waits to be forced`
-      : 'cannot grant a failover'
-    return notReady(`the arbiter has lost its record, and ${effect}`)
+    return notReady(`the arbiter has lost its record, and ${lostRecordEffect(state, self)}`)
   }
   switch (state.role) {
     case 'primary':
@@ -182,6 +179,15 @@ function roleReadiness(state: State, self: MemberId, conditions: Conditions): Re
     case 'stopped':
       return notReady(`member ${self} is closed`)
   }
+}
+
+function lostRecordEffect(state: State, self: MemberId): string {
+  const other = `member ${peerOf(self)}`
+  const isUnconfirmed =
+    state.role === 'primary' && state.mode !== 'paired' && needsSecondDisk(state)
+  if (isUnconfirmed || (mayBeForced(state) && mayKeepTwoCopies(state)))
+    return `${other} may have later calls; start the witness or ${other} with the folder that it last had, or force member ${self} and give up such calls`
+  return mayBeForced(state) ? `member ${self} waits to be forced` : 'cannot grant a failover'
 }
 
 function primaryReadiness(

@@ -72,7 +72,7 @@ export class Arbitration<State> {
     const failure = mayKeepTwoCopies(runtime.state) && votes?.failure
     const effect = runtime.config.hasTwoCopies
       ? 'might not continue without its peer, and joins wait if a folder is new or the option is being turned on'
-      : "might not recognize its peer's former folder"
+      : "might not recognize its peer's former folder, so a peer with a new folder may have to wait"
     return {
       ...(failure && {
         'vote-failing': `${failure}; after a restart, this member ${effect}. Check the disk`,

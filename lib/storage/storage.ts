@@ -877,7 +877,12 @@ export class Storage<State> implements StoragePort<State> {
     const effect = isBlocking
       ? '; as primary this member accepts no input, and hands over if its standby is healthy; repair the disk'
       : ''
-    const failing = failure && `${this.#options.folder} cannot be written: ${failure}${effect}`
+    const isStranded = this.secondCopy && this.#owner.primary()?.usesFollowerDisk === false
+    const choice = isStranded
+      ? '. If the peer cannot continue, keep this member running, and choose one copy by starting the peer without storage.copies'
+      : ''
+    const failing =
+      failure && `${this.#options.folder} cannot be written: ${failure}${effect}${choice}`
     const compaction = this.#compaction.failure
     return {
       [isBlocking ? 'storage-blocking' : 'storage-failing']: failing,

@@ -322,3 +322,13 @@ t.test('without a folder epoch, the peer must have been in sync in the last epoc
   t.ok(start(earlier, formerRecord).last('claim'), 'with a record')
   t.match(coldStartReason(start(earlier).state, 'a'), /without the witness's record it cannot tell/)
 })
+
+t.test('a primary beside a lost record names the remedies that lose nothing first', async (t) => {
+  const reason = (state) => readinessOf(state, 'a', { isRecordLost: true }).because
+  const gone = (said) => ({ ...peer(followingPresence(said)), condition: 'process-gone' }) as const
+  const bereft = { mode: 'paired', kept: 'lost' } as const
+  const remedies = /start the witness or member b with the folder that it last had, or force/
+  t.match(reason(primary({ ...bereft, peer: gone({ hasTwoCopies: true }) })), remedies)
+  t.match(reason(primary({ ...withTwoCopies, mode: 'solo' })), remedies)
+  t.match(reason(primary({ ...bereft, peer: gone({}) })), /waits to be forced$/)
+})

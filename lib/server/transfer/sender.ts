@@ -21,8 +21,7 @@ import { Snapshots } from './snapshot.js'
 import type { TransferStorage } from './stored.js'
 
 const postponedReason = 'not at the moment'
-const diskFailingReason =
-  "the primary's disk cannot store the state; repair it, or choose one copy by starting the peer without storage.copies"
+const diskFailingReason = "the primary's disk cannot store the state"
 
 type Current =
   /** Granted to a follower whose results have differed. It is answered only for a switchover. */

@@ -318,6 +318,8 @@ for (const [name, leaveOneDisk] of Object.entries(waysToOneDisk)) {
     await world.run(500)
     world.start('b')
     t.notOk(await serves(3_000), 'the last calls would have no second copy')
+    assert.ok(await world.until(() => of('a').server.isPrimary))
+    t.match(of('a').server.storage.problems['storage-blocking'], /starting the peer without/)
     await world.close('b')
     world.copies.b = 1
     world.start('b')
