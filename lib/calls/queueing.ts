@@ -101,17 +101,22 @@ export class OverloadDetector {
   refuses({ since, waitedMs, backlog }: Wait, now: number, maxQueueMs: number): boolean {
     if (waitedMs <= maxQueueMs / 2) return false
     if (since > this.#seenAt) {
-      // A backlog that is being worked off rises a little with each pause in the answers.
-      this.#initial = Math.max(backlog, this.#recentPeak)
-      this.#peak = this.#initial
+      this.#initial = backlog
+      this.#peak = backlog
       this.#rises = 0
     } else if (backlog > this.#peak) {
       this.#peak = backlog
       this.#rises += 1
     }
     this.#seenAt = now
-    return (
-      waitedMs > maxQueueMs && this.#rises >= minRises && this.#peak > minGrowth * this.#initial
-    )
+    // A backlog that is being worked off rises with each slow moment, but stays below what it just was.
+    const hasShrunk =
+      minGrowth * backlog < this.#recentPeak && now - this.#recentPeakAt <= maxQueueMs
+    if (hasShrunk && !this.#hasGrown) this.#initial = Math.max(this.#initial, backlog)
+    return waitedMs > maxQueueMs && this.#hasGrown
+  }
+
+  get #hasGrown(): boolean {
+    return this.#rises >= minRises && this.#peak > minGrowth * this.#initial
   }
 }

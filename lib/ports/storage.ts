@@ -119,8 +119,6 @@ export interface StorageOptions extends StoragePlace {
    */
   readonly buildSnapshot?: ((job: SnapshotJob, signal: AbortSignal) => Promise<void>) | undefined
   readonly archive?: ArchiveOptions | undefined
-  /** While it returns a reason, every write of the log fails with that. */
-  readonly blocker?: () => string | undefined
 }
 
 /** Asks for the state as of the start of log `no`, in the file `path`. */

@@ -430,13 +430,7 @@ export class StorageLog {
     this.#clock.defer(this.#owner.changed)
   }
 
-  #throwIfBlocked(): void {
-    const reason = this.#options.blocker?.()
-    if (reason !== undefined) throw new Error(reason)
-  }
-
   async #writeBatch(batch: Batch): Promise<void> {
-    this.#throwIfBlocked()
     const generation = this.#generation
     const flags = this.#owner.flags.beginWrite(batch.flags, this.#error !== undefined)
     const isProcessed = batch.completed === batch.end.frames
@@ -484,7 +478,6 @@ export class StorageLog {
   }
 
   async #writeRebase(rebase: Rebase, snapshot: StateSnapshot): Promise<void> {
-    this.#throwIfBlocked()
     const { place } = this.#folder
     const onProgress = () => {
       this.writes += 1

@@ -143,6 +143,19 @@ t.test('a slow moment while the backlog of an outage shrinks causes no refusal',
   )
 })
 
+t.test('overload that follows a large burst is refused as soon', async (t) => {
+  let isCheap = true
+  const { pair } = await start(true, () => (isCheap ? 0 : workMs))
+  const client = pair.connect()
+  await pair.run(
+    Promise.all(Array.from({ length: 2_000 }, (_, id) => client.query('query', -1 - id))),
+  )
+  isCheap = false
+  const ends = await overload(pair, 3_000, (id) => client.call('call', id))
+  const firstAt = Math.min(...ends.filter(({ end }) => end !== 'ok').map(({ at }) => at))
+  t.ok(firstAt < 2_000, `the first refusal is at ${firstAt}`)
+})
+
 t.test('without strict, patient callers are not refused', async (t) => {
   const { pair } = await start(false)
   const client = pair.connect()
