@@ -123,7 +123,6 @@ export class Assembly<State> implements LoopPort {
       hangAfterMs: () => this.server.agreement.hangAfterMs,
     })
     const { storage } = server
-    const blocker = () => this.votes?.logBlocker
     const isGateOpen = () => this.#unit?.isGateOpen() ?? false
     const invariants = new InvariantWatch(server.clock, {
       brokenInvariant: () => this.brokenInvariant(),
@@ -153,7 +152,7 @@ export class Assembly<State> implements LoopPort {
         orphaned: owner.orphaned,
         skipped: (frame) => owner.emit({ type: 'skipped', ...frame }),
       },
-      storage && ((storageOwner) => new Storage({ ...storage, blocker }, storageOwner)),
+      storage && ((storageOwner) => new Storage(storage, storageOwner)),
     )
     const config = {
       ...coreConfigOf(core, server.ackTimeoutMs),
@@ -430,8 +429,7 @@ export class Assembly<State> implements LoopPort {
         store: (...args) => this.votes?.store(...args),
         storeFolders: (folders, onStored) =>
           this.votes ? this.votes.storeFolders(folders, onStored) : onStored(folders),
-        bypassFolders: () =>
-          this.votes?.bypassFolders(this.server.storage?.status.state === 'failing'),
+        mayBypass: () => !this.votes?.isOutdated || this.server.storage?.status.state === 'failing',
         storeHistory: (history) => this.votes?.storeHistory(history),
         storeWitness: (isCurrent) =>
           this.votes?.storeWitness(isCurrent ? this.negotiation.arbiter : noArbiter),

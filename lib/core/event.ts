@@ -200,6 +200,8 @@ export type CoreInput =
   | { readonly type: 'vote-stored'; readonly vote: Epoch }
   /** The answer to the effect `store-folders`, under the same condition. */
   | { readonly type: 'folders-stored'; readonly folders: FolderEpochs }
+  /** The answer to the effect `bypass-folders`, if it has one. */
+  | { readonly type: 'folders-bypassed' }
   /** A solo primary now uses another arbiter, or none, as `CoreConfig.hasArbiter` says. */
   | { readonly type: 'arbiter-changed' }
   | { readonly type: 'close-asked' }
@@ -257,6 +259,7 @@ export type RoleEvent = Exclude<
         | 'recovering'
         | 'diverged'
         | 'folders-stored'
+        | 'folders-bypassed'
     }
   | { type: 'force-asked' | 'force-cancelled' | 'recovered' | 'stored' | 'arbiter-changed' }
 >

@@ -4,7 +4,12 @@
  */
 
 import { epochOf, type MemberId, nextEpoch, peerOf } from '../util/branded.js'
-import { type FolderEpochs, noFolderEpochs, witnessEpochOf } from '../util/folder-epochs.js'
+import {
+  areSameFolders,
+  type FolderEpochs,
+  noFolderEpochs,
+  witnessEpochOf,
+} from '../util/folder-epochs.js'
 import type { Event } from './event.js'
 import type {
   ArbiterRecord,
@@ -19,6 +24,17 @@ type HeardEvent = Extract<Event, { type: 'heard' }>
 
 export function foldersOf({ folders }: State): FolderEpochs {
   return folders ?? noFolderEpochs
+}
+
+export function doBothKeepTwoCopies({ twoCopies, peer }: State): boolean {
+  return twoCopies !== undefined && peer?.presence.hasTwoCopies === true
+}
+
+/** The folder epochs that no join has to wait for any more. */
+export function settledFolders(state: State): FolderEpochs {
+  const { folders, storedFolders = noFolderEpochs, bypassedFolders } = state
+  const isBypassed = folders && areSameFolders(folders, bypassedFolders)
+  return isBypassed && !doBothKeepTwoCopies(state) ? folders : storedFolders
 }
 
 export function isFormerRecord(state: State, record: ArbiterRecord): boolean {

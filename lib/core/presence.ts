@@ -1,10 +1,9 @@
 /** Derives the content of a member's heartbeats from its state, so that the two cannot disagree. */
 
 import { type Epoch, epochOf } from '../util/branded.js'
-import { noFolderEpochs } from '../util/folder-epochs.js'
 import { claimedEpoch, partnerOf } from './claims.js'
 import type { Event } from './event.js'
-import { foldersOf, joinerOf } from './former-folders.js'
+import { foldersOf, joinerOf, settledFolders } from './former-folders.js'
 import type {
   CoreConfig,
   Presence,
@@ -140,7 +139,7 @@ function quorumPresence(state: State, config: CoreConfig): Partial<Presence> {
 
 /** Releases before 0.6.0 cannot read these fields. A peer with one copy therefore announces them first. */
 function foldersPresence(state: State): Partial<Presence> {
-  const { twoCopies, peer, storedFolders: folders = noFolderEpochs } = state
+  const [{ twoCopies, peer }, folders] = [state, settledFolders(state)]
   const isShared = peer?.presence.hasTwoCopies || (twoCopies && peer?.presence.folders)
   if (!isShared || !('primary' in state || 'mode' in state)) return {}
   if (state.role !== 'loading') return { folders }

@@ -395,8 +395,10 @@ export interface CommonState {
   readonly twoCopies?: TwoCopies
   /** The folder epochs that this member goes by while either member has two copies. Absent: all are 0. */
   readonly folders?: FolderEpochs
-  /** What its disk has of them. Unless both have two copies, also what it has given up waiting for. */
+  /** What its disk has of them. */
   readonly storedFolders?: FolderEpochs
+  /** What it no longer waits for, unless both members have two copies. */
+  readonly bypassedFolders?: FolderEpochs
 }
 
 /** The fields of the roles to which `force()` can apply. */

@@ -24,7 +24,12 @@ import { applyWaiver, cancelForce, onForceAsked, resumeForce } from './roles/for
 import { onLoading } from './roles/loading.js'
 import { onRecordLost, repairRecord } from './roles/lost-record.js'
 import { onArbiterChanged, recordAtNewArbiter } from './roles/new-arbiter.js'
-import { noteFolders, onFoldersOverdue, onFoldersStored } from './roles/new-folders.js'
+import {
+  noteFolders,
+  onFoldersBypassed,
+  onFoldersOverdue,
+  onFoldersStored,
+} from './roles/new-folders.js'
 import { settleWitness } from './roles/new-witness.js'
 import {
   giveConsent,
@@ -119,6 +124,7 @@ function decide(state: State, event: LiveEvent, config: CoreConfig): Transition<
   if (event.type === 'tail-checked') return onTailChecked(state, event, config)
   if (event.type === 'vote-stored') return onVoteStored(state, event.vote)
   if (event.type === 'folders-stored') return onFoldersStored(state, event.folders)
+  if (event.type === 'folders-bypassed') return onFoldersBypassed(state)
   if (isTimer(event, 'folders')) return onFoldersOverdue(state)
   if (isTimer(event, 'election')) return onElectionWindow(state, config)
   if (isTimer(event, 'outage')) return onOutageLasting(state, event, config)

@@ -98,6 +98,7 @@ export function commonFields(state: State): CommonState {
     ...(outage && { outage }),
     ...(state.twoCopies && { twoCopies: state.twoCopies }),
     ...(state.folders && { folders: state.folders }),
+    ...(state.bypassedFolders && { bypassedFolders: state.bypassedFolders }),
     ...(state.storedFolders && { storedFolders: state.storedFolders }),
   }
   return { peer, link, record, highest, highestAtAsk, kept, claim, ...optional }

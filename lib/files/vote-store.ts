@@ -75,8 +75,6 @@ export class VoteStore {
   #isOnDisk = false
   /** The peer's earliest folder epoch that the file may have, or 0 if it has none. */
   #peerEpoch = 0
-  /** The member has continued although the file is outdated. */
-  #isBypassed = false
 
   private constructor(options: VoteStoreOptions) {
     const { files, folder, pair, member } = options
@@ -157,22 +155,8 @@ export class VoteStore {
     this.#write()
   }
 
-  /** See the effect `bypass-folders`. */
-  bypassFolders(isLogFailing: boolean): void {
-    const onStored = this.#wanted?.onFolders
-    if (!onStored || !this.folders || (this.#isOutdated && !isLogFailing)) return
-    this.#isBypassed = this.#isOutdated
-    onStored(this.folders)
-  }
-
-  /** Why the log may not be written. A restart would trust the outdated file beside the later log. */
-  get logBlocker(): string | undefined {
-    if (!this.#isBypassed || !this.#isOutdated) return undefined
-    return this.failure ?? `the write of ${this.#file.path} has not ended`
-  }
-
-  /** Without its peer's value, a member with one copy goes by its own log, which is safe. */
-  get #isOutdated(): boolean {
+  /** Whether the file could mislead a restart. Without its peer's value, a member with one copy goes by its log. */
+  get isOutdated(): boolean {
     if (!this.#options.hasOneCopy) return this.#wanted?.onFolders !== undefined
     return this.#peerEpoch > 0 && this.#peerEpoch < this.#peerEpochOf(this.folders)
   }
@@ -207,7 +191,6 @@ export class VoteStore {
       this.failure = undefined
       this.#isOnDisk = true
       this.#peerEpoch = this.#peerEpochOf(folders)
-      this.#isBypassed &&= this.#isOutdated
       wanted.onVote?.(vote)
       if (folders) wanted.onFolders?.(folders)
       next()
@@ -215,7 +198,7 @@ export class VoteStore {
     const onFailed = async (error: unknown) => {
       if (this.#wanted === undefined) return
       this.failure = `cannot write ${this.#file.path}: ${reasonOf(error)}`
-      if (hasOneCopy && (this.#isOnDisk || this.#isOutdated)) await this.#empty().catch(() => {})
+      if (hasOneCopy && (this.#isOnDisk || this.isOutdated)) await this.#empty().catch(() => {})
       clock.setTimer(retryMs, next, 'periodic')
     }
     this.#isWriting = true
@@ -229,7 +212,6 @@ export class VoteStore {
   async #empty(): Promise<void> {
     await this.#file.truncate()
     this.#peerEpoch = 0
-    this.#isBypassed = false
   }
 }
 

@@ -215,7 +215,8 @@ export class Runtime {
           this.post({ type: 'folders-stored', folders }),
         )
       case 'bypass-folders':
-        return this.#ports.votes?.bypassFolders()
+        if (this.#ports.votes?.mayBypass()) this.post({ type: 'folders-bypassed' })
+        return
       case 'store-history':
         return this.#ports.votes?.storeHistory(effect.history)
       case 'read-arbiter':

@@ -477,7 +477,10 @@ export class Primary<State> {
   /** Whether inputs must wait: for a state transfer, a switchover, the disk or room in a queue. */
   #isThrottled(): boolean {
     if (this.isHeld || this.#durability.isCongested) return true
-    if (!this.usesFollowerDisk && this.#durability.secondCopy?.isCongested) return true
+    const { secondCopy } = this.#durability
+    if (!this.usesFollowerDisk && secondCopy?.isCongested) return true
+    // A joiner gives up frames without an operator only if this disk has their epoch.
+    if (secondCopy && !this.#durability.mayCommit) return true
     // With more frames than the successor's, a log that still says solo would win a cold start.
     if (!this.isSolo && this.#durability.isSoloOnDisk) return true
     if (this.isSolo && this.throttle.isThrottled(this.#lastNumbered)) return true

@@ -879,7 +879,7 @@ export class Storage<State> implements StoragePort<State> {
       : ''
     const isStranded = this.secondCopy && this.#owner.primary()?.usesFollowerDisk === false
     const choice = isStranded
-      ? '. If the peer cannot continue, keep this member running, and choose one copy by starting the peer without storage.copies'
+      ? ". If the peer cannot continue, keep this member running, and choose one copy by starting the peer with storage.copies: 1 and sync: 'always'"
       : ''
     const failing =
       failure && `${this.#options.folder} cannot be written: ${failure}${effect}${choice}`

@@ -122,12 +122,22 @@ t.test(
     const again = core.last('set-timer')
     const overdue = (state, config) => decide(state, timer('folders'), config).effects
     t.strictSame(overdue(core.state, plainA), [{ type: 'bypass-folders' }, again])
-    t.ok(isServed(core.apply({ type: 'folders-stored', folders: next }, asked)))
+    t.ok(isServed(core.apply({ type: 'folders-bypassed' }, asked)))
+    t.strictSame(presenceOf(core.state, plainA).folders, next)
+    core.apply({ type: 'folders-stored', folders: next })
     t.strictSame(overdue(core.state, plainA), [], 'once they are stored')
-    const unstored = standby({ twoCopies, folders, peer: peer(leader()) })
-    t.strictSame(overdue(unstored, b), [again], 'if both have two copies')
   },
 )
+
+t.test('members that both have two copies announce only what their vote files have', async (t) => {
+  const own = { ...folders, witness: 0 }
+  const announced = (said) => {
+    const unstored = standby({ twoCopies, folders: own, peer: peer(said) })
+    return presenceOf(decide(unstored, { type: 'folders-bypassed' }, b).state, b).folders
+  }
+  t.strictSame(announced(leader()), noFolderEpochs)
+  t.strictSame(announced(primaryPresence({ folders: own })), own)
+})
 
 t.test('a member announces the folder epochs only to a peer that can read them', async (t) => {
   const announced = (own, said) =>

@@ -17,7 +17,13 @@ import { arbiterRecord, claim, mayClaim, readIfUnknown } from '../claims.js'
 import { mayKeepTwoCopies } from '../cold-start.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
-import { foldersOf, isFormerRecord, isNewFolder } from '../former-folders.js'
+import {
+  doBothKeepTwoCopies,
+  foldersOf,
+  isFormerRecord,
+  isNewFolder,
+  settledFolders,
+} from '../former-folders.js'
 import type {
   CoreConfig,
   Joiner,
@@ -130,13 +136,11 @@ export function onFoldersStored(state: State, storedFolders: FolderEpochs): Tran
 export function onFoldersOverdue(state: State): Transition<State> {
   if (state.role === 'stopped' || areSameFolders(state.folders, state.storedFolders))
     return stay(state)
-  return doBothKeepTwoCopies(state)
-    ? go(state, diskPatience)
-    : go(state, { type: 'bypass-folders' }, diskPatience)
+  return go(state, { type: 'bypass-folders' }, diskPatience)
 }
 
-function doBothKeepTwoCopies({ twoCopies, peer }: State): boolean {
-  return twoCopies !== undefined && peer?.presence.hasTwoCopies === true
+export function onFoldersBypassed(state: State): Transition<State> {
+  return stay(state.role === 'stopped' ? state : { ...state, bypassedFolders: foldersOf(state) })
 }
 
 /**
@@ -149,7 +153,7 @@ export function areFoldersStored(
 ): boolean {
   const known = foldersOf(state)
   const isUsual = !isFirstJoin && logEpoch >= Math.max(...Object.values(known))
-  const stored = [state.storedFolders ?? noFolderEpochs, state.peer?.presence.folders]
+  const stored = [settledFolders(state), state.peer?.presence.folders]
   // A primary with one copy may lack its own value, which its joiner still has.
   const has = (each?: FolderEpochs) =>
     areSameFolders(each, state.twoCopies ? known : laterFolders(known, each))

@@ -17,8 +17,8 @@ function emptyWitness({ world, check }) {
 }
 
 /** `a` is the primary, and `id` has one copy. */
-async function openMixed(id, sync = 'always') {
-  const pair = await open()
+async function openMixed(id, sync = 'always', options = {}) {
+  const pair = await open(options)
   const { world } = pair
   await world.close(id)
   world.copies[id] = 1
@@ -244,27 +244,43 @@ t.test('a new folder waits for a vote file that can be neither written nor empti
 })
 
 for (const oneCopy of ids) {
-  t.test(
-    `a repaired log waits for an outdated vote file, if ${oneCopy} has one copy`,
-    async (t) => {
-      const { world, check, serves, end, of } = await openMixed(oneCopy)
-      const { log } = of('a').server.storage
-      world.kill('b')
-      assert.ok(await serves())
-      check.onLoss()
-      world.disks.b.wipe()
-      diskFaults['a failing disk'](world, 'a', true)
+  t.test(`a new folder takes over from a failed disk, if ${oneCopy} has one copy`, async (t) => {
+    const { world, check, serves, end } = await openMixed(oneCopy)
+    world.kill('b')
+    assert.ok(await serves())
+    check.onLoss()
+    world.disks.b.wipe()
+    diskFaults['a failing disk'](world, 'a', true)
+    world.start('b')
+    t.ok(await world.until(() => world.pair.primary?.id === 'b', 6_000))
+    diskFaults['a failing disk'](world, 'a', false)
+    await end()
+  })
+}
+
+for (const failsAt of ['before the join', 'as the join begins']) {
+  t.test(`a joiner gives up the frames of a disk that fails ${failsAt}`, async (t) => {
+    const { world, check, serves, end, of } = await openMixed('b', 'always', { paceMs: 20 })
+    const durable = (id) => of(id).server.storage.log.durable.frames
+    world.kill('b')
+    assert.ok(await serves())
+    check.onLoss()
+    world.disks.b.wipe()
+    if (failsAt === 'as the join begins') {
       world.start('b')
-      t.ok(await world.until(() => world.pair.primary?.id === 'b', 6_000))
-      const { writes } = log
-      world.disks.a.fault = undefined
-      await world.run(3_000)
-      t.equal(log.writes, writes)
-      t.match(log.failure, /cannot write .*\.vote/)
-      diskFaults['a failing disk'](world, 'a', false)
-      await end()
-    },
-  )
+      assert.ok(await world.until(() => of('a').state.claim?.purpose.admits, 1_000, 0.02))
+    }
+    world.failDisk('a', 'stalled', 20_000)
+    await world.run(500)
+    world.start('b')
+    assert.ok(await world.until(() => of('b').server.storage.log.hasWritten, 4_000, 0.2))
+    assert.ok(durable('b') >= durable('a'))
+    for (const id of ids) world.cutPower(id)
+    world.failDisk('a', undefined)
+    world.start('a')
+    t.ok(await serves())
+    await end()
+  })
 }
 
 for (const fault of ['broken', 'full', 'stalled']) {
@@ -319,7 +335,10 @@ for (const [name, leaveOneDisk] of Object.entries(waysToOneDisk)) {
     world.start('b')
     t.notOk(await serves(3_000), 'the last calls would have no second copy')
     assert.ok(await world.until(() => of('a').server.isPrimary))
-    t.match(of('a').server.storage.problems['storage-blocking'], /starting the peer without/)
+    t.match(
+      of('a').server.storage.problems['storage-blocking'],
+      /storage.copies: 1 and sync: 'always'/,
+    )
     await world.close('b')
     world.copies.b = 1
     world.start('b')
