@@ -285,7 +285,7 @@ export function hasSteppedDown({ epoch: own, renounced }: Presence, epoch: Epoch
  * next process may claim. With two copies, only the record lets a primary use the tail.
  */
 export function requiresClaim(state: State, presence: Presence, epoch: Epoch): boolean {
-  if (state.twoCopies) return true
+  if (state.twoCopies || presence.hasTwoCopies) return true
   return presence.renounced > Math.max(presence.epoch, epoch) || presence.hasClaimPermit === true
 }
 

@@ -298,6 +298,22 @@ for (const fault of ['broken', 'full', 'stalled']) {
   })
 }
 
+for (const oneCopy of ids) {
+  t.test(`a step-down replaces no claim, if ${oneCopy} has one copy`, async (t) => {
+    const { world, serves, end, of } = await openMixed(oneCopy)
+    const { epoch } = of(oneCopy).state
+    world.arbiter.cut(oneCopy, true)
+    if (oneCopy === 'b') world.failDisk('a', 'broken', 20_000)
+    else world.pause('b', 3 * windowMs)
+    await world.run(4_000)
+    t.notOk(of(oneCopy).state.role === 'primary' && of(oneCopy).state.epoch > epoch)
+    world.failDisk('a', undefined)
+    world.arbiter.cut(oneCopy, false)
+    t.ok(await serves())
+    await end()
+  })
+}
+
 const waysToOneDisk = {
   "the peer's disk is lost"({ world, check }) {
     check.onLoss()
