@@ -126,6 +126,9 @@ t.test(
     t.strictSame(presenceOf(core.state, plainA).folders, next)
     core.apply({ type: 'folders-stored', folders: next })
     t.strictSame(overdue(core.state, plainA), [], 'once they are stored')
+    const { state: closed } = core.apply({ type: 'close-asked' })
+    t.strictSame(closed.bypassedFolders, next, 'it outlasts a change of the role')
+    t.equal(decide(closed, { type: 'folders-bypassed' }, plainA).state, closed)
   },
 )
 
@@ -341,4 +344,11 @@ t.test('a primary beside a lost record names the remedies that lose nothing firs
   t.match(reason(primary({ ...bereft, peer: gone({ hasTwoCopies: true }) })), remedies)
   t.match(reason(primary({ ...withTwoCopies, mode: 'solo' })), remedies)
   t.match(reason(primary({ ...bereft, peer: gone({}) })), /waits to be forced$/)
+})
+
+t.test('a member with one copy claims after its peer has returned to starting', async (t) => {
+  const left = { ...reporting(recovered()), renounced: baseEpoch, hasTwoCopies: true }
+  const from = standby({ kept: bothRecord, peer: peer(leader()) })
+  const { state } = decide(from, heard(left), { ...b, hasTwoCopies: false })
+  t.match(state, { role: 'standby', claim: { purpose: { type: 'take-over' } } })
 })
