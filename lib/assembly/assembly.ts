@@ -25,12 +25,14 @@ import { ArbiterClaims, type ArbiterClaimsOptions } from '../runtime/arbiter-cla
 import { hideFormerRecords } from '../runtime/former-records.js'
 import { Runtime } from '../runtime/runtime.js'
 import { Server } from '../server/server.js'
+import type { VoteFileLink } from '../storage/logged-folders.js'
 import { Storage } from '../storage/storage.js'
 import { AnnouncedBlocks } from '../unit/announced-blocks.js'
 import { Unit } from '../unit/unit.js'
 import { epochOf, millis } from '../util/branded.js'
 import { type CallMark, frameOf } from '../wire/call-mark.js'
 import { supports } from '../wire/capabilities.js'
+import type { LoggedFolders } from '../wire/logged-folders.js'
 import { coreInputsFromServer } from './core-inputs.js'
 import { Handover } from './handover.js'
 import { HangExemption } from './hang-exemption.js'
@@ -97,6 +99,8 @@ export class Assembly<State> implements LoopPort {
   store: RecordStore | undefined
   permits: PermitStore | undefined
   votes: VoteStore | undefined
+  /** From the end of a recovery until its report. */
+  #loggedFolders: LoggedFolders | undefined
   /** The determinism guard, which is active only while a frame is processed. */
   guard: Pick<LoopPort, 'markFrame'> | undefined
   readonly #owner: AssemblyOwner
@@ -128,6 +132,12 @@ export class Assembly<State> implements LoopPort {
       brokenInvariant: () => this.brokenInvariant(),
       fault: owner.fault,
     })
+    const voteFile: VoteFileLink = {
+      unsaved: () => this.votes?.unsaved,
+      onRecovered: (logged) => {
+        this.#loggedFolders = logged
+      },
+    }
     this.server = new Server(
       {
         ...server,
@@ -152,7 +162,7 @@ export class Assembly<State> implements LoopPort {
         orphaned: owner.orphaned,
         skipped: (frame) => owner.emit({ type: 'skipped', ...frame }),
       },
-      storage && ((storageOwner) => new Storage(storage, storageOwner)),
+      storage && ((storageOwner) => new Storage(storage, storageOwner, voteFile)),
     )
     const config = {
       ...coreConfigOf(core, server.ackTimeoutMs),
@@ -273,12 +283,25 @@ export class Assembly<State> implements LoopPort {
 
   /** A log on a volume that was mounted after the start counts only together with its own vote file. */
   #onRecovered(stored: StoredState): void {
-    const { votes } = this
-    const isDue = votes?.mayBeReplaced
+    const [{ votes }, logged] = [this, this.#loggedFolders]
+    const isDue = votes?.mayBeReplaced && stored.kind !== 'empty'
     if (votes) votes.mayBeReplaced = false
-    if (!isDue || stored.kind === 'empty') return this.post({ type: 'recovered', stored })
-    const report = () => this.post({ type: 'recovered', stored, voteFile: this.#takeVoteFile() })
-    void votes.reload().then(() => this.#clock.defer(report))
+    this.#loggedFolders = undefined
+    const report = () => {
+      const hasChanged = (logged && votes?.adopt(logged)) || isDue
+      const voteFile = hasChanged && { voteFile: this.#takeVoteFile() }
+      this.post({ type: 'recovered', stored, ...voteFile })
+    }
+    if (isDue) void votes.reload().then(() => this.#clock.defer(report))
+    else report()
+  }
+
+  /** See the effect `bypass-folders`. */
+  #bypassVoteFile(): boolean {
+    const { votes, server } = this
+    if (votes?.isOutdated && server.storage?.status.state !== 'failing') return false
+    votes?.bypass()
+    return true
   }
 
   #formerWitness(): string | undefined {
@@ -429,7 +452,7 @@ export class Assembly<State> implements LoopPort {
         store: (...args) => this.votes?.store(...args),
         storeFolders: (folders, onStored) =>
           this.votes ? this.votes.storeFolders(folders, onStored) : onStored(folders),
-        mayBypass: () => !this.votes?.isOutdated || this.server.storage?.status.state === 'failing',
+        tryBypass: () => this.#bypassVoteFile(),
         storeHistory: (history) => this.votes?.storeHistory(history),
         storeWitness: (isCurrent) =>
           this.votes?.storeWitness(isCurrent ? this.negotiation.arbiter : noArbiter),

@@ -85,7 +85,7 @@ export type InstantEffect =
   | { readonly type: 'store-witness'; readonly isCurrent: boolean }
   /** Write them to the disk, and report `folders-stored`. */
   | { readonly type: 'store-folders'; readonly folders: FolderEpochs }
-  /** Report `folders-bypassed` if the vote file cannot mislead a restart, or if the log is failing too. */
+  /** Report `folders-bypassed` if the vote file cannot mislead a restart, or if the log is failing too. The log then stands in. */
   | { readonly type: 'bypass-folders' }
   /** Write `TwoCopies.sharedHistory` to the disk. It is there at the latest when later folder epochs are. */
   | { readonly type: 'store-history'; readonly history: HistoryId | undefined }

@@ -20,7 +20,7 @@ import type {
   StoredState,
 } from './state.js'
 
-type HeardEvent = Extract<Event, { type: 'heard' }>
+type Heard = Pick<Extract<Event, { type: 'heard' }>, 'presence'>
 
 export function foldersOf({ folders }: State): FolderEpochs {
   return folders ?? noFolderEpochs
@@ -47,7 +47,7 @@ function isFormerLog(stored: StoredState | undefined, folderEpoch: number): bool
 }
 
 /** Normalizes a heartbeat: a peer's former folder proves as little as an empty one. */
-export function discountFormerPeer(heard: HeardEvent, state: State, self: MemberId): HeardEvent {
+export function discountFormerPeer<Of extends Heard>(heard: Of, state: State, self: MemberId): Of {
   const { ballot: _, ...presence } = heard.presence
   if (!state.twoCopies && !presence.hasTwoCopies) return heard
   if (!isFormerLog(presence.stored, foldersOf(state)[peerOf(self)])) return heard

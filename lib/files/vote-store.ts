@@ -5,7 +5,7 @@
  *     u48 vote │ the witness's identity in UTF-8 │ u8 zero │ 3 × u48 folder epochs │ 16 bytes history
  *
  * Little-endian. The identity, the epochs and the history may each be absent.
- * Failed writes are retried until one succeeds.
+ * Failed writes are retried until one succeeds. If a join cannot wait for that, the log stands in.
  */
 
 import { PairError, reasonOf } from '../api/errors.js'
@@ -19,12 +19,14 @@ import {
   peerOf,
 } from '../util/branded.js'
 import {
+  areSameFolders,
   type FolderEpochs,
   folderParties,
   lostFolderEpochs,
   readFolderEpochs,
 } from '../util/folder-epochs.js'
 import { historyFromBytes, historyToBytes } from '../wire/fields.js'
+import type { LoggedFolders } from '../wire/logged-folders.js'
 import { maxU48 } from '../wire/packet.js'
 import { decodeRecordFile, encodeRecordFile } from '../wire/record-file.js'
 import { AtomicFile, type Files } from './atomic-file.js'
@@ -66,6 +68,8 @@ export class VoteStore {
   mayBeReplaced = false
   /** Why the last write has failed. */
   failure: string | undefined
+  /** What the file may lack although the pair relies on it. Each write of the log must have it. */
+  unsaved: LoggedFolders | undefined
   readonly #options: VoteStoreOptions
   readonly #file: AtomicFile
   #vote: Epoch = epochOf(0)
@@ -73,6 +77,8 @@ export class VoteStore {
   #wanted: Listeners | undefined
   #isWriting = false
   #isOnDisk = false
+  /** The file could not be read, and has not been replaced since. */
+  #isUnread = false
   /** The peer's earliest folder epoch that the file may have, or 0 if it has none. */
   #peerEpoch = 0
 
@@ -99,7 +105,9 @@ export class VoteStore {
 
   async #load(): Promise<void> {
     const { pair, clock } = this.#options
+    this.#isUnread = false
     const bytes = await this.#read().catch(() => {
+      this.#isUnread = true
       this.#isOnDisk = true
       this.#peerEpoch = 1
       return new Uint8Array(0)
@@ -161,6 +169,32 @@ export class VoteStore {
     return this.#peerEpoch > 0 && this.#peerEpoch < this.#peerEpochOf(this.folders)
   }
 
+  /** Call when the pair stops waiting for the folder epochs. */
+  bypass(): void {
+    const { folders, history } = this
+    if (folders && this.#wanted) this.#addUnsaved({ folders, history })
+  }
+
+  /** Call with what the last write of the recovered log has. Returns whether that has changed the values. */
+  adopt(logged: LoggedFolders): boolean {
+    // The file may have later values, or be readable and outdated at the next start.
+    if (this.#isUnread) this.#addUnsaved(logged)
+    const { folders } = this
+    // Without them, a member is more cautious than with those of the log.
+    if (folders === undefined || areSameFolders(folders, lostFolderEpochs)) return false
+    if (this.#peerEpochOf(logged.folders) <= this.#peerEpochOf(folders)) return false
+    this.#addUnsaved(logged)
+    this.inherited = this.#vote
+    this.folders = logged.folders
+    this.storeHistory(logged.history ?? this.history)
+    return true
+  }
+
+  #addUnsaved(next: LoggedFolders): void {
+    if (this.#peerEpochOf(next.folders) > this.#peerEpochOf(this.unsaved?.folders))
+      this.unsaved = next
+  }
+
   #peerEpochOf(folders: FolderEpochs | undefined): number {
     return folders?.[peerOf(this.#options.member)] ?? 0
   }
@@ -187,9 +221,13 @@ export class VoteStore {
       this.#write()
     }
     const onSaved = () => {
-      if (this.#wanted === wanted) this.#wanted = undefined
+      if (this.#wanted === wanted) {
+        this.#wanted = undefined
+        this.unsaved = undefined
+      }
       this.failure = undefined
       this.#isOnDisk = true
+      this.#isUnread = false
       this.#peerEpoch = this.#peerEpochOf(folders)
       wanted.onVote?.(vote)
       if (folders) wanted.onFolders?.(folders)

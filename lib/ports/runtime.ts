@@ -54,7 +54,7 @@ export interface VotePort {
   /** Calls `onStored` once the disk has them, or with what has replaced them meanwhile. */
   storeFolders(folders: FolderEpochs, onStored: (folders: FolderEpochs) => void): void
   /** See the effect `bypass-folders`. */
-  mayBypass(): boolean
+  tryBypass(): boolean
   /** See the effect `store-history`. */
   storeHistory(history: HistoryId | undefined): void
 }

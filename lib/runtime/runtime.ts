@@ -215,7 +215,7 @@ export class Runtime {
           this.post({ type: 'folders-stored', folders }),
         )
       case 'bypass-folders':
-        if (this.#ports.votes?.mayBypass()) this.post({ type: 'folders-bypassed' })
+        if (this.#ports.votes?.tryBypass()) this.post({ type: 'folders-bypassed' })
         return
       case 'store-history':
         return this.#ports.votes?.storeHistory(effect.history)

@@ -73,6 +73,8 @@ interface LogOwner {
   beforeWrite(): void
   /** A batch is about to end: the time to append what can wait for a write. */
   beforeSeal?(startsFile: boolean): void
+  /** The block with which each write must end, if any. Another object is worth a write. */
+  lastBlock?(): Uint8Array | undefined
   /** Gets each block, also during a gap, with the frames that the log then has. */
   readonly onBlock?: ((body: Uint8Array, frames: number) => void) | undefined
   /** Something was written, or the disk has failed. Called outside any call to the log. */
@@ -114,6 +116,8 @@ export class StorageLog {
   #keepsFiles = false
   /** The last write had entries, and no later one proves that they reached the disk. */
   #isUnsealed = false
+  /** See `LogOwner.lastBlock`. That of the last write. */
+  #lastBlock: Uint8Array | undefined
   #isWriting = false
   #isFlushWanted = false
   #isProofWanted = false
@@ -392,6 +396,7 @@ export class StorageLog {
   #hasNews(): boolean {
     this.#owner.beforeWrite()
     if (this.#bodies.length > 0 || this.#entries.writer.byteLength > 0) return true
+    if (this.#owner.lastBlock?.() !== this.#lastBlock) return true
     const lacksProof = this.#isProofWanted && this.completedFrames < this.#frames
     return (lacksProof && this.#owner.isProcessed()) || this.#owner.flags.hasChanged
   }
@@ -438,7 +443,7 @@ export class StorageLog {
     if (batch.startsFile || (this.#file?.bytes ?? 0) >= this.#options.segmentBytes) {
       await this.#closeFile()
     }
-    const segment = await this.#appendBlocks(batch.bodies, start, {
+    const segment = await this.#appendBlocks(this.#withLastBlock(batch.bodies), start, {
       ...batch.end,
       ...flags,
       isProcessed,
@@ -452,6 +457,11 @@ export class StorageLog {
     this.#isUnsealed = batch.bodies.length > 0
     this.#onWritten(batch, flags)
     batch.settle?.(segment && { no: segment.no, bytes: segment.bytes })
+  }
+
+  #withLastBlock(bodies: readonly Uint8Array[]): readonly Uint8Array[] {
+    this.#lastBlock = this.#owner.lastBlock?.()
+    return this.#lastBlock ? [...bodies, this.#lastBlock] : bodies
   }
 
   /** One write, which ends with a mark. `start` is where a new log would begin. */
@@ -489,7 +499,12 @@ export class StorageLog {
     if (this.#keepsFiles) await this.#folder.setAside()
     const flags = this.#owner.flags.beginWrite(rebase.flags, this.#error !== undefined)
     const isProcessed = rebase.completed === rebase.end.frames
-    const options = { mark: () => ({ ...rebase.end, ...flags, isProcessed }), onProgress }
+    const mark = () => ({ ...rebase.end, ...flags, isProcessed })
+    const options = {
+      mark,
+      onProgress,
+      finish: (bodies: Uint8Array[]) => this.#withLastBlock(bodies),
+    }
     await this.#folder.addSnapshot(this.#folder.reserveNo(), (path) =>
       writeSnapshotFile(place, path, blocksOf(place, snapshot), options),
     )

@@ -20,6 +20,7 @@ import { CommittedFrames } from './committed-frames.js'
 import { CompletedFrames, findCompletedFrames } from './completed-frames.js'
 import { noFlags } from './flags.js'
 import { type StorageFolder, sizeOf } from './folder.js'
+import { FoldersReader } from './logged-folders.js'
 import type { ResultDifference } from './logged-results.js'
 import { findLoggedSlices, StateVerifier } from './logged-states.js'
 import type { LogPlayer } from './player.js'
@@ -56,6 +57,7 @@ export class Recovery<State> {
   /** How long the frames took to replay. */
   workMs = 0
   readonly committed: CommittedFrames = new CommittedFrames()
+  readonly folders: FoldersReader
   /** Changes with every block that is read, in any pass. */
   blocksRead = 0
   readonly #folder: StorageFolder
@@ -86,6 +88,7 @@ export class Recovery<State> {
     this.#replica = replica
     this.#player = player
     this.#options = options
+    this.folders = new FoldersReader(folder.place.head.member)
     this.#note = new ReplayNote(folder)
     this.#totalBytes = sizeOf(folder.chain) + (folder.snapshot?.bytes ?? 0)
   }
@@ -179,6 +182,7 @@ export class Recovery<State> {
       if (this.#isCut) break
       this.#completed.add(entry)
       this.committed.add(entry)
+      this.folders.add(entry)
       if (entry.type === 'mark') this.flags = entry
       const position = player.isNew(entry) ? entry.position : 0
       if (position > 0) this.#frames += 1

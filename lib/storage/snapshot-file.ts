@@ -50,6 +50,8 @@ function* rowBlocksOf(pages: StatePages): Generator<Uint8Array> {
 interface SnapshotFileOptions {
   /** Makes the file usable without a log after it. Called after the last block. */
   readonly mark?: () => LogPosition & LogFlags & Pick<MarkEntry, 'isProcessed'>
+  /** May add to the blocks that precede the mark. */
+  readonly finish?: (bodies: Uint8Array[]) => readonly Uint8Array[]
   /** Called after each write. It may throw to give up. */
   readonly onProgress?: () => void
 }
@@ -58,7 +60,7 @@ export async function writeSnapshotFile(
   place: StoragePlace,
   path: string,
   blocks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-  { mark, onProgress }: SnapshotFileOptions = {},
+  { mark, finish, onProgress }: SnapshotFileOptions = {},
 ): Promise<void> {
   const file = await createStorageFile(place, path)
   try {
@@ -75,7 +77,7 @@ export async function writeSnapshotFile(
       onProgress?.()
     }
     const last = mark && ((at: number) => bodyOf({ ...mark(), type: 'mark', at, syncedBytes: 0 }))
-    await file.append(bodies, last)
+    await file.append(finish?.(bodies) ?? bodies, last)
     await file.append([bodyOf({ type: 'end', reason: '' })])
     onProgress?.()
   } finally {

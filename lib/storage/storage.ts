@@ -37,6 +37,7 @@ import type { CheckScope } from './folder-watch.js'
 import { type HeldParts, heldFramesOf, refuseOlderState } from './held-state.js'
 import { StorageLog } from './log.js'
 import { LogReceiver } from './log-transfer.js'
+import { FoldersWriter, type VoteFileLink } from './logged-folders.js'
 import { type LoggedResults, ResultRecorder } from './logged-results.js'
 import { StateRecorder } from './logged-states.js'
 import { OutgoingTransfers } from './outgoing-transfers.js'
@@ -79,6 +80,7 @@ export class Storage<State> implements StoragePort<State> {
   readonly #replica: Replica<State>
   readonly #soloLog: SoloLog
   readonly #owner: StorageOwner<State>
+  readonly #voteFile: VoteFileLink | undefined
   readonly #flags: Flags
   readonly #startup: Startup<State>
   readonly #compaction: Compaction
@@ -119,7 +121,7 @@ export class Storage<State> implements StoragePort<State> {
   /** The next check of the files. Checks run one at a time, from `waiting` until `closing`. */
   #checkTimer: Timer | undefined
 
-  constructor(options: StorageOptions, owner: StorageOwner<State>) {
+  constructor(options: StorageOptions, owner: StorageOwner<State>, voteFile?: VoteFileLink) {
     const { replica } = owner
     const { clock } = owner.options
     this.#options = options
@@ -128,15 +130,18 @@ export class Storage<State> implements StoragePort<State> {
     this.#replica = replica
     this.#soloLog = owner.soloLog
     this.#owner = owner
+    this.#voteFile = voteFile
     this.#isAlways = options.sync === 'always'
     this.#logsResults = replica.machine.traits.logsResults
     const flags = new Flags(options.sync, () => this.#acceptedFrames === this.log.frames)
     const folder = new StorageFolder(options, (change) => this.#onFilesLost(change))
+    const folders = new FoldersWriter(options.head.member)
     const log = new StorageLog(folder, options, clock, {
       flags,
       isProcessed: () => this.#isLogCurrent,
       beforeWrite: () => this.#logDeliveries(),
       beforeSeal: (startsFile) => this.#logNotes(startsFile),
+      lastBlock: () => folders.blockOf(voteFile?.unsaved()),
       onBlock:
         options.copies === 2 ? (...block) => this.secondCopy?.recent.push(...block) : undefined,
       changed: () => this.#onChange(),
@@ -189,6 +194,11 @@ export class Storage<State> implements StoragePort<State> {
       watchFiles: () => this.#beginWaiting(),
     })
     this.#outgoing = this.#createOutgoing()
+    this.#watchReplica()
+  }
+
+  #watchReplica(): void {
+    const replica = this.#replica
     replica.onAltered = () => this.mark('altered')
     replica.isOriginProtected = () => this.#acceptedFrames !== 0
     replica.checkSuccessor = (next) => refuseOlderState(this.#heldParts, next)
@@ -339,6 +349,7 @@ export class Storage<State> implements StoragePort<State> {
   #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>, cut?: LogPoint): void {
     this.#isAltered = player.isAltered || recovery.isSalvaged
     this.#archive?.onRecovered(!recovery.isSalvaged)
+    this.#voteFile?.onRecovered(recovery.folders.last)
     this.#isAfterCrash = !recovery.flags.isClosed
     this.#forgetDeliveries()
     if (!this.#isAltered) this.#unloggedResults = player.results.unverified

@@ -181,6 +181,13 @@ t.test('a log on a volume that is mounted later comes with its vote file', async
   t.equal(decide(from, { type: 'recovered', stored, voteFile: {} }, a).state.stored, salvaged)
 })
 
+t.test('folder epochs from a recovery apply to a peer that was heard before', async (t) => {
+  const former = peer(voter(recovered({ epoch: folders.b - 1 })))
+  const from = candidate({ stored: { kind: 'recovering' }, folders: undefined, peer: former })
+  const event = { type: 'recovered', stored: recovered(), voteFile: { folders } }
+  t.strictSame(decide(from, event, a).state.peer.presence.stored, empty)
+})
+
 t.test('a lost record is restored once both disks have the new epoch of the witness', async (t) => {
   const repair = { nonce: 9, found: undefined, epoch: baseEpoch }
   const next = { ...folders, witness: 102 }

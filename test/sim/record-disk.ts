@@ -19,6 +19,8 @@ export class SimDisk {
   isFailing = false
   /** Only writes of data fail. */
   isFull = false
+  /** No file can be created, renamed or emptied. */
+  isReadOnly = false
   /** The paths of the files that were ever flipped. */
   readonly damaged = new Set<string>()
   readonly #wait: (clock: ClockPort, isWrite: boolean) => Promise<void>
@@ -77,17 +79,21 @@ export class SimDisk {
       await this.#wait(clock, isWrite)
       if (this.isFailing) throw new Error('EIO: simulated disk failure')
     }
+    const change = async (): Promise<void> => {
+      await step()
+      if (this.isReadOnly) throw new Error('EACCES: simulated read-only folder')
+    }
     return {
       read: async (path) => {
         await step()
         return this.#names.get(path)?.cached
       },
       create: async (path) => {
-        await step()
+        await change()
         return this.#create(path, () => step(true))
       },
       rename: async (from, to) => {
-        await step()
+        await change()
         const content = this.#names.get(from)
         if (content === undefined) throw new Error(`ENOENT: ${from}`)
         if (this.damaged.has(from)) this.damaged.add(to)

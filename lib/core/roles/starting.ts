@@ -29,7 +29,7 @@ import {
 } from '../cold-start.js'
 import type { Effect, HistoryStart, Transition } from '../effect.js'
 import type { Event, RoleEvent, VoteFile } from '../event.js'
-import { hasFormerFolder } from '../former-folders.js'
+import { discountFormerPeer, hasFormerFolder } from '../former-folders.js'
 import { isHistoryInDoubt } from '../history-order.js'
 import { isFromObserver, isPaired } from '../presence.js'
 import type {
@@ -251,7 +251,8 @@ function withVote(
     ...(sharedHistory && { sharedHistory }),
   }
   const noted = folders && { folders, storedFolders: folders }
-  return { ...state, highest, ...noted, ...(config.hasTwoCopies && { twoCopies }) }
+  const next = { ...state, highest, ...noted, ...(config.hasTwoCopies && { twoCopies }) }
+  return next.peer ? { ...next, peer: discountFormerPeer(next.peer, next, config.self) } : next
 }
 
 function opened(state: StartingState, config: CoreConfig): Transition<State> {

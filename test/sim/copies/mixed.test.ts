@@ -6,30 +6,7 @@ import t from 'tap'
 import { peerOf } from '#lib/util/branded.js'
 import { windowMs } from '../scripted.js'
 import { ids } from '../world.js'
-import { open } from './pair.js'
-
-function emptyWitness({ world, check }) {
-  check.onLoss()
-  world.arbiter.setDown(true)
-  world.tail.disk.wipe()
-  world.loseRecord()
-  world.arbiter.setDown(false)
-}
-
-/** `a` is the primary, and `id` has one copy. */
-async function openMixed(id, sync = 'always', options = {}) {
-  const pair = await open(options)
-  const { world } = pair
-  await world.close(id)
-  world.copies[id] = 1
-  world.syncs[id] = sync
-  if (sync === 'interval') world.judge.excuses.intervalMember = id
-  assert.ok(await world.pairUp())
-  if (id === 'a') world.switchover(1_000)
-  await world.run(500)
-  assert.equal(world.pair.primary.id, 'a')
-  return pair
-}
+import { emptyWitness, open, openMixed } from './pair.js'
 
 /** `a` is the primary, and both have turned the option off. */
 async function openPlain() {

@@ -32,3 +32,26 @@ export async function open(options = {}) {
   }
   return { world, check, serves, end, of: (id) => world.pair.member(id) }
 }
+
+export function emptyWitness({ world, check }) {
+  check.onLoss()
+  world.arbiter.setDown(true)
+  world.tail.disk.wipe()
+  world.loseRecord()
+  world.arbiter.setDown(false)
+}
+
+/** `a` is the primary, and `id` has one copy. */
+export async function openMixed(id, sync = 'always', options = {}) {
+  const pair = await open(options)
+  const { world } = pair
+  await world.close(id)
+  world.copies[id] = 1
+  world.syncs[id] = sync
+  if (sync === 'interval') world.judge.excuses.intervalMember = id
+  assert.ok(await world.pairUp())
+  if (id === 'a') world.switchover(1_000)
+  await world.run(500)
+  assert.equal(world.pair.primary.id, 'a')
+  return pair
+}
