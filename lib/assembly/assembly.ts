@@ -290,7 +290,8 @@ export class Assembly<State> implements LoopPort {
     const report = () => {
       const hasChanged = (logged && votes?.adopt(logged)) || isDue
       const voteFile = hasChanged && { voteFile: this.#takeVoteFile() }
-      this.post({ type: 'recovered', stored, ...voteFile })
+      const loggedFolders = logged && { loggedFolders: logged.folders }
+      this.post({ type: 'recovered', stored, ...voteFile, ...loggedFolders })
     }
     if (isDue) void votes.reload().then(() => this.#clock.defer(report))
     else report()

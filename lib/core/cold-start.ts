@@ -21,7 +21,7 @@ import {
 } from '../util/branded.js'
 import { diskEpochOf, hasTail, positionOf } from '../util/claim-id.js'
 import { arbiterRecord, isAbandoned, isFirstRecord } from './claims.js'
-import { mayPeerBeFormer } from './former-folders.js'
+import { isVoteFileLost, mayHaveHandedOver, mayPeerBeFormer } from './former-folders.js'
 import { isFromObserver, mayVote } from './presence.js'
 import type {
   ArbiterRecord,
@@ -186,11 +186,16 @@ export function isPeerWithoutLog(state: StartingState): boolean {
  */
 export function needsVote(state: StartingState, self: MemberId): boolean {
   const { twoCopies, stored, peer, kept } = state
-  // A primary with one copy has written no tail, and such members may be unable to vote.
-  if (stored?.kind !== 'recovered' || stored.isSolo || stored.isRestored) return false
+  if (stored?.kind !== 'recovered' || stored.isRestored) return false
   const other = storedOfPeer(state)
   const hasMoved = twoCopies?.formerWitness !== undefined
   const record = arbiterRecord(state)
+  // A primary with one copy has written no tail, and may be unable to vote. The peer's log is enough for it.
+  if (stored.isSolo) {
+    const hasPeersLog = isOwnLog(other) && !(isVoteFileLost(state) && mayPeerBeFormer(state, self))
+    const isUnproven = kept !== undefined && record === undefined && !hasPeersLog
+    return isUnproven && mayHaveHandedOver(stored) && mayKeepTwoCopies(state)
+  }
   const isRecorded =
     record?.history === stored.history || (record && isGrantForLog(record, stored, self))
   if (isOwnLog(other) && !mayPeerBeFormer(state, self)) {
@@ -384,8 +389,7 @@ export function mayResumeAlone(
   if (own.hasGivenWay) return false
   if (!config.hasArbiter && config.onLoss === 'go') return true
   const isRecordLost = state.kept !== undefined && arbiterRecord(state) === undefined
-  // Only the record would show that the peer has taken over from a disk that still says solo.
-  if (isRecordLost && own.isComplete && !own.isClosed) return false
+  if (isRecordLost && mayHaveHandedOver(own)) return false
   return isProvenAlone(state, own, config) || isPermitted(state, own, config)
 }
 

@@ -49,8 +49,13 @@ export type CoreInput =
       readonly remembered?: PersistedState
       readonly permit?: Permit
     } & VoteFile)
-  /** The answer to the effect `recover`. It has `voteFile` if that may have changed with the folder. */
-  | { readonly type: 'recovered'; readonly stored: StoredState; readonly voteFile?: VoteFile }
+  /** The answer to the effect `recover`. It has `voteFile` if the folder or the log may have changed that. */
+  | {
+      readonly type: 'recovered'
+      readonly stored: StoredState
+      readonly voteFile?: VoteFile
+      readonly loggedFolders?: FolderEpochs
+    }
   /** The recovery has found the end of the log, or has stopped or resumed reading the disk. */
   | { readonly type: 'recovering'; readonly isStalled: boolean; readonly end?: AnnouncedEnd }
   /** This follower has found that it differs from the primary, or its state has been replaced since. */

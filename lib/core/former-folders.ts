@@ -7,6 +7,8 @@ import { epochOf, type MemberId, nextEpoch, peerOf } from '../util/branded.js'
 import {
   areSameFolders,
   type FolderEpochs,
+  laterFolders,
+  lostFolderEpochs,
   noFolderEpochs,
   witnessEpochOf,
 } from '../util/folder-epochs.js'
@@ -15,6 +17,7 @@ import type {
   ArbiterRecord,
   CoreConfig,
   Joiner,
+  RecoveredState,
   StartingState,
   State,
   StoredState,
@@ -50,7 +53,9 @@ function isFormerLog(stored: StoredState | undefined, folderEpoch: number): bool
 export function discountFormerPeer<Of extends Heard>(heard: Of, state: State, self: MemberId): Of {
   const { ballot: _, ...presence } = heard.presence
   if (!state.twoCopies && !presence.hasTwoCopies) return heard
-  if (!isFormerLog(presence.stored, foldersOf(state)[peerOf(self)])) return heard
+  const logged = state.role === 'starting' ? state.loggedFolders : undefined
+  const folders = laterFolders(foldersOf(state), logged)
+  if (!isFormerLog(presence.stored, folders[peerOf(self)])) return heard
   return { ...heard, presence: { ...presence, stored: { kind: 'empty' } } }
 }
 
@@ -67,11 +72,21 @@ export function mayPeerBeFormer(state: State, self: MemberId): boolean {
   if (!isUnknown || foldersOf(state)[peer] > 0 || !own || !('history' in own)) return false
   if (typeof kept === 'object' && kept.history === own.history)
     return isFormerLog(other, kept.folders?.[peer] ?? 0)
-  if (!twoCopies && 'isSolo' in own && own.isSolo) return false
+  const isInDoubt = 'isSolo' in own && mayHaveHandedOver(own) && isVoteFileLost(state)
+  if (!twoCopies && 'isSolo' in own && own.isSolo && !isInDoubt) return false
   // Without the option, a primary may fill two folders in one epoch, of which only the last is in sync.
   const wasPrimary = nextEpoch(own.epoch, self) === own.epoch + 2
   const isJoiner = !twoCopies && wasPrimary && other?.kind === 'recovered' && !other.areAccepted
   return isFormerLog(other, own.epoch + Number(isJoiner))
+}
+
+export function isVoteFileLost(state: State): boolean {
+  return areSameFolders(state.folders, lostFolderEpochs)
+}
+
+/** Only the record would show that the peer has taken over from a disk that still says solo. */
+export function mayHaveHandedOver({ isComplete, isClosed }: RecoveredState): boolean {
+  return isComplete && !isClosed
 }
 
 /** Whether the witness's record shows that this member has since worked with another folder. */

@@ -420,6 +420,8 @@ export interface StartingState extends ForceableState {
   readonly draw: bigint
   /** Set if the member has `storage`. */
   readonly stored?: StoredState
+  /** What the log has in place of an outdated vote file. They are only lower bounds if that is lost. */
+  readonly loggedFolders?: FolderEpochs
   /** A state older than `diskEpoch`. It counts as an empty disk, except for `force()`. */
   readonly outdated?: RecoveredState
   /** The epoch from which a member with `storage` stepped down before it returned to this role. */

@@ -77,8 +77,6 @@ export class VoteStore {
   #wanted: Listeners | undefined
   #isWriting = false
   #isOnDisk = false
-  /** The file could not be read, and has not been replaced since. */
-  #isUnread = false
   /** The peer's earliest folder epoch that the file may have, or 0 if it has none. */
   #peerEpoch = 0
 
@@ -105,9 +103,7 @@ export class VoteStore {
 
   async #load(): Promise<void> {
     const { pair, clock } = this.#options
-    this.#isUnread = false
     const bytes = await this.#read().catch(() => {
-      this.#isUnread = true
       this.#isOnDisk = true
       this.#peerEpoch = 1
       return new Uint8Array(0)
@@ -177,13 +173,12 @@ export class VoteStore {
 
   /** Call with what the last write of the recovered log has. Returns whether that has changed the values. */
   adopt(logged: LoggedFolders): boolean {
-    // The file may have later values, or be readable and outdated at the next start.
-    if (this.#isUnread) this.#addUnsaved(logged)
     const { folders } = this
-    // Without them, a member is more cautious than with those of the log.
-    if (folders === undefined || areSameFolders(folders, lostFolderEpochs)) return false
-    if (this.#peerEpochOf(logged.folders) <= this.#peerEpochOf(folders)) return false
+    if (folders === undefined || this.#peerEpochOf(logged.folders) <= this.#peerEpochOf(folders))
+      return false
     this.#addUnsaved(logged)
+    // A damaged file may have had later values.
+    if (areSameFolders(folders, lostFolderEpochs)) return false
     this.inherited = this.#vote
     this.folders = logged.folders
     this.storeHistory(logged.history ?? this.history)
@@ -227,7 +222,6 @@ export class VoteStore {
       }
       this.failure = undefined
       this.#isOnDisk = true
-      this.#isUnread = false
       this.#peerEpoch = this.#peerEpochOf(folders)
       wanted.onVote?.(vote)
       if (folders) wanted.onFolders?.(folders)

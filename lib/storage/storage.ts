@@ -349,7 +349,8 @@ export class Storage<State> implements StoragePort<State> {
   #onRecovered(recovery: Recovery<State>, player: LogPlayer<State>, cut?: LogPoint): void {
     this.#isAltered = player.isAltered || recovery.isSalvaged
     this.#archive?.onRecovered(!recovery.isSalvaged)
-    this.#voteFile?.onRecovered(recovery.folders.last)
+    // A backup has all writes as one.
+    if (!this.folder.isRestored) this.#voteFile?.onRecovered(recovery.folders.last)
     this.#isAfterCrash = !recovery.flags.isClosed
     this.#forgetDeliveries()
     if (!this.#isAltered) this.#unloggedResults = player.results.unverified

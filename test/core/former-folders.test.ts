@@ -184,8 +184,10 @@ t.test('a log on a volume that is mounted later comes with its vote file', async
 t.test('folder epochs from a recovery apply to a peer that was heard before', async (t) => {
   const former = peer(voter(recovered({ epoch: folders.b - 1 })))
   const from = candidate({ stored: { kind: 'recovering' }, folders: undefined, peer: former })
-  const event = { type: 'recovered', stored: recovered(), voteFile: { folders } }
-  t.strictSame(decide(from, event, a).state.peer.presence.stored, empty)
+  for (const found of [{ voteFile: { folders } }, { loggedFolders: folders }]) {
+    const event = { type: 'recovered', stored: recovered(), ...found }
+    t.strictSame(decide(from, event, a).state.peer.presence.stored, empty)
+  }
 })
 
 t.test('a lost record is restored once both disks have the new epoch of the witness', async (t) => {

@@ -1,12 +1,13 @@
 /** A lost record while only one member has two copies (docs/PROTOCOL.md#restoring-a-lost-record). */
 
 import t from 'tap'
+import { needsVote } from '#lib/core/cold-start.js'
 import { presenceOf } from '#lib/core/presence.js'
 import { primaryPeer } from '#lib/core/transition.js'
 import { coldStartReason, readinessOf } from '#lib/health/readiness.js'
 import { epochOf } from '#lib/util/branded.js'
 import { positionId } from '#lib/util/claim-id.js'
-import { noFolderEpochs } from '#lib/util/folder-epochs.js'
+import { lostFolderEpochs, noFolderEpochs } from '#lib/util/folder-epochs.js'
 import {
   Core,
   empty,
@@ -351,4 +352,21 @@ t.test('a member with one copy claims after its peer has returned to starting', 
   const from = standby({ kept: bothRecord, peer: peer(leader()) })
   const { state } = decide(from, heard(left), { ...b, hasTwoCopies: false })
   t.match(state, { role: 'standby', claim: { purpose: { type: 'take-over' } } })
+})
+
+t.test("without a record, a solo log that may have handed over needs its peer's log", async (t) => {
+  const solo = recovered({ isSolo: true })
+  const earlier = recovered({ epoch: baseEpoch - 2 })
+  const needs = (other, over = {}, hasTwoCopies = true) => {
+    const known = { stored: solo, kept: 'nothing', folders, ...over }
+    return needsVote(starting({ ...known, peer: peer({ ...reporting(other), hasTwoCopies }) }), 'a')
+  }
+  t.ok(needs(empty))
+  t.notOk(needs(earlier))
+  t.ok(needs(earlier, { folders: lostFolderEpochs }), 'which may be a former one')
+  t.notOk(needs(earlier, { folders: undefined }), 'while the option is only being turned on')
+  t.notOk(needs(empty, { stored: { ...solo, isClosed: true } }))
+  t.notOk(needs(empty, { stored: { ...solo, isComplete: false } }))
+  t.notOk(needs(empty, { kept: formerRecord }))
+  t.notOk(needs(empty, {}, false), 'without the option')
 })

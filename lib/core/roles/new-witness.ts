@@ -6,10 +6,9 @@
  * is elected only by a vote, and both members store that they have no witness before they vote.
  */
 
-import { areSameFolders, lostFolderEpochs } from '../../util/folder-epochs.js'
 import { arbiterRecord, isInSync, namesSelf } from '../claims.js'
 import type { Transition } from '../effect.js'
-import { foldersOf } from '../former-folders.js'
+import { isVoteFileLost } from '../former-folders.js'
 import type { CoreConfig, State } from '../state.js'
 import { go, stay } from '../transition.js'
 
@@ -41,7 +40,7 @@ export function settleWitness(state: State, config: CoreConfig): Transition<Stat
 
 /** A member with a damaged vote file may be in sync before a heartbeat has brought the folder epochs. */
 function hasPaired(state: State): boolean {
-  return isInSync(state) && !areSameFolders(foldersOf(state), lostFolderEpochs)
+  return isInSync(state) && !isVoteFileLost(state)
 }
 
 /** No tail continues an empty or restored log. */

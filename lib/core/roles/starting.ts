@@ -179,7 +179,7 @@ export function onRecovered(
   config: CoreConfig,
 ): Transition<State> {
   if (from.role !== 'starting' || from.stored?.kind !== 'recovering') return stay(from)
-  const state = event.voteFile ? withVote(from, event.voteFile, config) : from
+  const state = withRecoveredFolders(from, event, config)
   const hasGivenWay = state.hasGivenWay && event.stored.kind === 'recovered'
   const found = hasGivenWay ? { ...event.stored, hasGivenWay } : event.stored
   const highest = epochOf(Math.max(state.highest, 'epoch' in found ? found.epoch : 0))
@@ -192,6 +192,17 @@ export function onRecovered(
   return chain(go(listening.state, ...listening.effects, ...timer), (next) =>
     decideFromPeer(next, event, config),
   )
+}
+
+/** The peer may have been heard before, and need not announce its disk again. */
+function withRecoveredFolders(
+  from: StartingState,
+  { voteFile, loggedFolders }: Extract<Event, { type: 'recovered' }>,
+  config: CoreConfig,
+): StartingState {
+  const voted = voteFile ? withVote(from, voteFile, config) : from
+  const state = loggedFolders ? { ...voted, loggedFolders } : voted
+  return state.peer ? { ...state, peer: discountFormerPeer(state.peer, state, config.self) } : state
 }
 
 /** A comparison of both disks is worth some patience, because it reveals an old copy. */
@@ -251,8 +262,7 @@ function withVote(
     ...(sharedHistory && { sharedHistory }),
   }
   const noted = folders && { folders, storedFolders: folders }
-  const next = { ...state, highest, ...noted, ...(config.hasTwoCopies && { twoCopies }) }
-  return next.peer ? { ...next, peer: discountFormerPeer(next.peer, next, config.self) } : next
+  return { ...state, highest, ...noted, ...(config.hasTwoCopies && { twoCopies }) }
 }
 
 function opened(state: StartingState, config: CoreConfig): Transition<State> {

@@ -1,9 +1,10 @@
 // suite: integration, computing
-/** The log stands in for a vote file that a hand-over could not wait for (docs/PROTOCOL.md#former-folders). */
+/** A hand-over leaves the vote file or the solo flag of a failed disk outdated (docs/PROTOCOL.md#former-folders). */
 
 import assert from 'node:assert/strict'
 import t from 'tap'
 import { ids } from '../world.js'
+import { takeBackup } from './backup.js'
 import { emptyWitness, openMixed } from './pair.js'
 
 /** The primary `a` admits a new folder of `b` while its disk fails. Only its log recovers. */
@@ -37,6 +38,23 @@ async function restart({ world, serves }) {
   assert.ok(await serves())
 }
 
+/** `a` is down, and `b` has answered calls alone. Both start beside an empty witness, after `replaceFolder`. `b` ends stopped, with its later folder. */
+async function expectWait(t, pair, replaceFolder) {
+  const { world } = pair
+  world.kill('b')
+  const mountLater = world.disks.b.snapshot()
+  replaceFolder()
+  emptyWitness(pair)
+  world.start('a')
+  await world.run(300)
+  world.disks.a.permits.isFailing = false
+  world.start('b')
+  await world.run(3_000)
+  t.equal(world.arbiter.record, undefined)
+  world.kill('b')
+  mountLater()
+}
+
 const lastSteps = {
   'a pairing'() {},
   'a restart': restart,
@@ -66,22 +84,16 @@ for (const oneCopy of ids) {
       `a former folder does not count after ${name}, if ${oneCopy} has one copy`,
       async (t) => {
         const pair = await bypassVoteFile(oneCopy)
-        const { world, serves, end, mountFormer } = pair
+        const { world, serves, mountFormer } = pair
         await lastStep(pair)
         world.kill('a')
         assert.ok(await serves())
-        world.kill('b')
-        const mountLater = world.disks.b.snapshot()
-        mountFormer()
-        Object.assign(world.disks.a.permits, { isReadOnly: false, isFailing: false })
-        world.copies.b = 2
-        emptyWitness(pair)
-        world.start(...ids)
-        await world.run(4_000)
-        t.equal(world.arbiter.record, undefined)
-        world.kill('b')
-        mountLater()
-        await end()
+        await expectWait(t, pair, () => {
+          mountFormer()
+          Object.assign(world.disks.a.permits, { isReadOnly: false, isFailing: false })
+          world.copies.b = 2
+        })
+        await pair.end()
       },
     )
   }
@@ -100,3 +112,71 @@ for (const oneCopy of ids) {
     await end()
   })
 }
+
+t.test('the log also stands in for a file that is unreadable at the start', async (t) => {
+  const pair = await openMixed('b')
+  const { world, check, serves, of } = pair
+  const { permits } = world.disks.a
+  world.failDisk('a', 'broken', 30_000)
+  permits.isReadOnly = true
+  world.kill('b')
+  const mountFormer = world.disks.b.snapshot()
+  await world.run(1_500)
+  check.onLoss()
+  world.disks.b.wipe()
+  world.start('b')
+  assert.ok(await world.until(() => of('b').server.isPrimary, 6_000))
+  // The first write repeats the failed one, so the log still ends in the former folder's epoch.
+  const { log } = of('a').server.storage
+  const { writes } = log
+  world.failDisk('a', undefined)
+  assert.ok(await world.until(() => log.writes > writes, 3_000, 0.005))
+  world.kill('a')
+  assert.ok(await serves())
+  await expectWait(t, pair, () => {
+    mountFormer()
+    Object.assign(permits, { isReadOnly: false, isFailing: true })
+  })
+  await pair.end()
+})
+
+const returns = {
+  'a former folder': (_, mountFormer) => mountFormer(),
+  'an empty folder': (world) => world.disks.b.wipe(),
+  'a former folder, without its vote file'({ disks }, mountFormer) {
+    mountFormer()
+    for (const path of disks.a.permits.files.keys())
+      if (path.endsWith('.vote')) disks.a.permits.flip(path, 200)
+  },
+}
+
+for (const [name, replaceFolder] of Object.entries(returns)) {
+  t.test(`a failed disk that still says solo waits beside ${name}`, async (t) => {
+    const pair = await openMixed('a')
+    const { world, check, serves, of } = pair
+    world.kill('b')
+    assert.ok(await serves())
+    const mountFormer = world.disks.b.snapshot()
+    check.onLoss()
+    world.disks.b.wipe()
+    world.start('b')
+    const isAdmitted = ({ storedFolders, epoch, admitted }) => admitted && storedFolders.b === epoch
+    assert.ok(await world.until(() => isAdmitted(of('a').state), 3_000, 0.005))
+    world.failDisk('a', 'broken', 30_000)
+    assert.ok(await world.until(() => of('b').server.isPrimary, 6_000))
+    world.kill('a')
+    assert.ok(await serves())
+    world.failDisk('a', undefined)
+    await expectWait(t, pair, () => replaceFolder(world, mountFormer))
+  })
+}
+
+t.test('a restored backup brings back no entry', async (t) => {
+  const { world, of } = await bypassVoteFile('a')
+  const restore = takeBackup(world, 'a')
+  for (const id of ids) world.kill(id)
+  await restore()
+  world.start('a')
+  assert.ok(await world.until(() => of('a').state.stored?.isRestored, 1_000))
+  t.equal(of('a').state.loggedFolders, undefined)
+})
