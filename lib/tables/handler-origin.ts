@@ -59,6 +59,12 @@ export class HandlerOrigin implements Origin {
     this.#change = change
   }
 
+  /** The key is new, and the handler has read no checked row. */
+  get isEmpty(): boolean {
+    const rows = this.#rows
+    return !rows.database.seen.hasOtherThan(undefined) && rows.find(this.#key) === undefined
+  }
+
   has(place: Place): boolean {
     const isIn = (seen: SeenRow) => sourceOf(seen).hasRefused(place)
     if (this.#ownRows.all.some(isIn) || this.#otherHolders(place, true).some(isIn)) return true

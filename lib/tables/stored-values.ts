@@ -26,6 +26,8 @@ export type Verdict =
 export interface Origin {
   /** The row is a stored one as a whole, so its computed fields agree with the others. */
   readonly isUnchanged?: boolean
+  /** There is no stored value that the row could have. */
+  readonly isEmpty?: boolean
   /** Whether a value that the schema refuses is a stored one. */
   has(place: Place): boolean
   /** The default is `has`. */
@@ -63,6 +65,8 @@ export function applySchema(
   const { row, checked } = first
   if (checked.problem === undefined && hasAllOf(checked.value, row))
     return { value: checked.value, kept: nothing, isAsGiven: true }
+  if (checked.problem === undefined && origin.isEmpty)
+    return { value: checked.value, kept: nothing }
   const keep = () => keepStoredValues(schema, first, origin)
   return guard ? guard.runExempt(keep) : keep()
 }
