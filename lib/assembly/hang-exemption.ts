@@ -8,6 +8,9 @@
 import type { ClockPort } from '../ports/clock.js'
 import { maxExemptMs } from '../server/replica/quarantine.js'
 
+/** Exempt work slows the rest of its call too, by the blocks' own cost and by its garbage. */
+const restFactor = 2
+
 interface ExemptionParts {
   readonly clock: Pick<ClockPort, 'now'>
   /** Announces a block to the heartbeat thread and the watchdog. 0 ends it, and may be repeated. */
@@ -35,7 +38,8 @@ export class HangExemption {
     this.#call ??= { since: startedAt, exemptMs: 0 }
     const call = this.#call
     const leftMs = maxExemptMs - call.exemptMs
-    if (leftMs <= 0 || startedAt - call.since - call.exemptMs >= hangAfterMs()) return work()
+    const restMs = startedAt - call.since - call.exemptMs
+    if (leftMs <= 0 || restMs >= restFactor * hangAfterMs()) return work()
     this.#isBlocked = true
     setBlock(leftMs)
     try {

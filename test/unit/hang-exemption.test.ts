@@ -57,6 +57,13 @@ t.test('each call has its own limit, and work outside a call has none', async (t
   t.equal(exempt(700), 700)
 })
 
+t.test('exempt work may slow the rest of its call to almost twice the limit', async (t) => {
+  const { spend, exempt, handle } = setUp()
+  handle(() => {
+    for (let row = 0; row < 99; row += 1) t.same([exempt(90), spend(10)], [0, 10])
+  })
+})
+
 t.test('an endless loop around exempt work is a hang', async (t) => {
   const hungAfter = (ownMs, exemptMs) => {
     const { clock, stallMs, spend, exempt, handle } = setUp()
@@ -68,8 +75,8 @@ t.test('an endless loop around exempt work is a hang', async (t) => {
     })
     return clock.now()
   }
-  t.equal(hungAfter(100, 0), 900)
-  t.equal(hungAfter(50, 50), 1_500)
+  t.equal(hungAfter(100, 0), 1_400)
+  t.equal(hungAfter(50, 50), 2_500)
   t.equal(hungAfter(0, 100), maxExemptMs + hangAfterMs)
 })
 
