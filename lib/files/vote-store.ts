@@ -22,11 +22,11 @@ import {
   areSameFolders,
   type FolderEpochs,
   folderParties,
+  type LoggedFolders,
   lostFolderEpochs,
   readFolderEpochs,
 } from '../util/folder-epochs.js'
 import { historyFromBytes, historyToBytes } from '../wire/fields.js'
-import type { LoggedFolders } from '../wire/logged-folders.js'
 import { maxU48 } from '../wire/packet.js'
 import { decodeRecordFile, encodeRecordFile } from '../wire/record-file.js'
 import { AtomicFile, type Files } from './atomic-file.js'

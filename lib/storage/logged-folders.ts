@@ -5,7 +5,8 @@
 
 import { bodyOf } from '../files/log-file.js'
 import type { MemberId } from '../util/branded.js'
-import { decodeFolders, encodeFolders, type LoggedFolders } from '../wire/logged-folders.js'
+import type { LoggedFolders } from '../util/folder-epochs.js'
+import { decodeFolders, encodeFolders } from '../wire/logged-folders.js'
 import type { StorageEntry } from '../wire/storage-entries.js'
 
 export interface VoteFileLink {

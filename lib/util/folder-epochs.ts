@@ -1,3 +1,5 @@
+import type { HistoryId } from './branded.js'
+
 /**
  * With two copies, the epoch in which each party's folder has replaced its former one, or 0
  * (docs/PROTOCOL.md#former-folders). A log or record from before that may lack committed frames.
@@ -6,6 +8,13 @@ export interface FolderEpochs {
   readonly a: number
   readonly b: number
   readonly witness: number
+}
+
+/** What a log has in place of an outdated vote file. */
+export interface LoggedFolders {
+  readonly folders: FolderEpochs
+  /** The shared history. */
+  readonly history: HistoryId | undefined
 }
 
 export const noFolderEpochs: FolderEpochs = { a: 0, b: 0, witness: 0 }

@@ -5,20 +5,14 @@
  *     9 bytes prefix │ u32 length │ u8 version (130) │ u8 member │ 3 × u48 folder epochs │ 16 bytes history or zeros
  */
 
-import type { HistoryId, MemberId } from '../util/branded.js'
-import { type FolderEpochs, folderParties, readFolderEpochs } from '../util/folder-epochs.js'
+import type { MemberId } from '../util/branded.js'
+import { folderParties, type LoggedFolders, readFolderEpochs } from '../util/folder-epochs.js'
 import { historyFromBytes, historyToBytes } from './fields.js'
 
 const start = Uint8Array.of(0, 0, 0, 0, 0, 0, 1, 0, 0, 36, 0, 0, 0, 130)
 const foldersAt = start.length + 1
 const historyAt = foldersAt + 6 * folderParties.length
 const entryBytes = historyAt + 16
-
-export interface LoggedFolders {
-  readonly folders: FolderEpochs
-  /** The shared history. */
-  readonly history: HistoryId | undefined
-}
 
 export function encodeFolders(member: MemberId, { folders, history }: LoggedFolders): Uint8Array {
   const bytes = Buffer.alloc(entryBytes)
