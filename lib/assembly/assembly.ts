@@ -437,7 +437,7 @@ export class Assembly<State> implements LoopPort {
       emit: (event) => emit(event.type === 'switchover' ? this.handover.onOutcome(event) : event),
       trace: (...transition) => {
         trace(...transition)
-        this.handover.onStep(transition[1], transition[2])
+        this.handover.onStep(transition[0], transition[1], transition[2])
         this.negotiation.check()
         this.#forgetFormerWitness(transition[2])
         const expected = pairingRecord(transition[0], transition[2], this.runtime.config)

@@ -20,10 +20,12 @@ import type { CoreInput } from '../core/event.js'
 import {
   hasClaimedAfterExit,
   holdsLastCopy,
+  isAskingStandby,
   isPeerCutOff,
   isPeerExcluded,
   isPeerJoining,
   isPeerReturning,
+  mayStillResume,
 } from '../core/last-copy.js'
 import { isInSplitBrain, isRivalIdle } from '../core/roles/split-brain.js'
 import type { State as CoreState } from '../core/state.js'
@@ -127,7 +129,9 @@ export class Handover<State> {
   /** The last attempt was a `step-down`. */
   #hasChecked = false
   #peerLostAt = Number.NEGATIVE_INFINITY
-  /** The last verdict was `process-gone` for the standby, during the stop. A firewall may have caused it. */
+  /** When this member was fenced while it asked its standby to step down. */
+  #fencedAskingAt = Number.NEGATIVE_INFINITY
+  /** The last verdict was `process-gone`, during the stop or after `unreachable`. A firewall may have caused it. */
   #isLossDoubted = false
   /** Until when a member that has stepped down from `epoch` waits for the takeover. */
   #takeover: { readonly epoch: Epoch; readonly deadline: number } | undefined
@@ -189,11 +193,14 @@ export class Handover<State> {
   }
 
   /** Call it after each step of the core, before its effects. */
-  onStep(input: CoreInput, to: CoreState): void {
+  onStep(from: CoreState, input: CoreInput, to: CoreState): void {
     if (input.type === 'found') {
-      this.#peerLostAt = this.#parts.clock.now()
-      this.#isLossDoubted = this.#stop !== undefined && hasClaimedAfterExit(to)
+      const wasCutOff = from.peer?.condition === 'unreachable'
+      if (!wasCutOff) this.#peerLostAt = this.#parts.clock.now()
+      this.#isLossDoubted = wasCutOff || (this.#stop !== undefined && hasClaimedAfterExit(to))
     }
+    if (to.role !== 'fenced') this.#fencedAskingAt = Number.NEGATIVE_INFINITY
+    else if (isAskingStandby(from)) this.#fencedAskingAt = this.#parts.clock.now()
     // A closing member leaves a split brain before it has announced its work. Otherwise a peer with
     // answered calls of its own might yield to it, or halt.
     const hasMetRival = to.role === 'fenced' && isInSplitBrain(to) && to.weight === undefined
@@ -289,9 +296,6 @@ export class Handover<State> {
     const mayNeedCalls =
       server.isPrimary && versions.policy.handover !== 'drained' && !request.hasBrokerOutput
     const reliesOnStandby = this.isClosing && this.#isPaired && !holdsLastCopy(state)
-    const isLossRecent = clock.now() - this.#peerLostAt < request.timeoutMs
-    const mayBeAlive =
-      isPeerCutOff(state, config) || (this.#isLossDoubted && isPeerExcluded(state, config))
     return {
       waitedMs: stop.phase === 'serving' ? 0 : clock.now() - stop.since,
       timeoutMs: request.timeoutMs,
@@ -304,7 +308,7 @@ export class Handover<State> {
       isReady: this.#isReady,
       hasQueuedInput: counts.waiting > 0,
       isPeerJoining: isPeerJoining(state, config) && !sender.isStuck && !request.isPeerRefused?.(),
-      mayPeerReturn: (isLossRecent && mayBeAlive) || isPeerReturning(state, config),
+      mayPeerReturn: this.#mayPeerReturn(request.timeoutMs),
       awaitsClaim:
         hasClaimedAfterExit(state) && counts.pending > 0 && !request.isArbiterUnavailable(),
       isPeerStalled: clock.now() - stop.peerFitAt > maxUnfitMs,
@@ -313,6 +317,18 @@ export class Handover<State> {
       hasStorage: server.storage !== undefined,
       isDiskFailing: Boolean(causes['storage-failing'] ?? causes['storage-blocking']),
     }
+  }
+
+  #mayPeerReturn(timeoutMs: number): boolean {
+    const { clock, runtime } = this.#parts
+    const { state, config } = runtime
+    const isRecent = (at: number) => clock.now() - at < timeoutMs
+    // A standby that hears the request gives up its own claim, and then needs this member.
+    if (hasClaimedAfterExit(state) && isAskingStandby(state)) return true
+    if (isRecent(this.#fencedAskingAt) && mayStillResume(state)) return true
+    const mayBeAlive =
+      isPeerCutOff(state, config) || (this.#isLossDoubted && isPeerExcluded(state, config))
+    return (isRecent(this.#peerLostAt) && mayBeAlive) || isPeerReturning(state, config)
   }
 
   /** Asks if necessary. Where that is impossible, no thread acknowledges, and heartbeats must do. */

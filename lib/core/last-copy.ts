@@ -41,7 +41,17 @@ export function isPeerReturning(state: State, config: CoreConfig): boolean {
   if (peer?.condition !== 'alive' || !canHoldState(peer.presence, config)) return false
   if (state.role === 'fenced') return isInSplitBrain(state) && state.weight !== undefined
   if (state.role !== 'primary') return false
-  return isForLostPeer(state.claim) || (state.mode === 'paired' && state.hasAsked)
+  return isForLostPeer(state.claim) || isAskingStandby(state)
+}
+
+/** Whether this primary's heartbeats ask its standby to step down. */
+export function isAskingStandby(state: State): boolean {
+  return state.role === 'primary' && state.mode === 'paired' && state.hasAsked
+}
+
+/** For a member that was fenced while it asked. Its standby may step down instead of taking over, and it then resumes. */
+export function mayStillResume({ role, peer }: State): boolean {
+  return role === 'fenced' && ['standby', 'loading', 'fenced'].includes(`${peer?.presence.role}`)
 }
 
 /** Whether this primary is closing without a disk, and its pending claim would exclude the standby. */

@@ -152,6 +152,19 @@ t.test('that delayed claim is withdrawn by a heartbeat, and when the primary sto
   t.end()
 })
 
+t.test('during that delay, the primary does not ask the standby to step down', (t) => {
+  const asksAfter = (verdict, isDiscarding) => {
+    const config = { ...asA, isDiscarding }
+    const { state } = decide(primary({ mode: 'paired', kept: keptByA }), verdict, config)
+    return decide(state, { type: 'ack-timeout' }, config).state.hasAsked
+  }
+  t.same(
+    [asksAfter(gone, true), asksAfter(gone, false), asksAfter(unheard, true)],
+    [false, true, true],
+  )
+  t.end()
+})
+
 t.test('a stalled standby may claim: the record shows whether it was superseded', (t) => {
   const { effects } = decide(standby({ kept: keptByB, distrustsBefore: 9n }), gone, asB)
   t.ok(asked(effects))

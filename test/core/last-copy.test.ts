@@ -8,6 +8,7 @@ import {
   isPeerExcluded,
   isPeerJoining,
   isPeerReturning,
+  mayStillResume,
 } from '#lib/core/last-copy.js'
 import { observerDraw } from '#lib/core/presence.js'
 import {
@@ -98,4 +99,14 @@ for (const [name, state, hasClaimed, isExcluded] of [
     [hasClaimed, isExcluded],
     name,
   )
+}
+
+for (const [name, state, mayResume] of [
+  ['a silent standby', fenced({ peer: silent(followingPresence()) }), true],
+  ['a standby that has stepped down', fenced({ peer: peer(joining) }), true],
+  ['a successor', fenced({ peer: peer(presence({ role: 'primary' })) }), false],
+  ['no peer', fenced({ peer: undefined }), false],
+  ['a member that has resumed', primary({ peer: peer(joining) }), false],
+] as const) {
+  t.equal(mayStillResume(state), mayResume, name)
 }

@@ -449,14 +449,59 @@ for (const [lostMs, waitMs] of [
 
 t.test('a peer that has died is not awaited', async (t) => {
   const { world } = await counting()
-  world.pause('b', 60_000)
+  world.kill('b')
   await world.run(300)
   world.beginClose('a')
-  await world.run(1_000)
-  world.kill('b')
   await world.run(300)
   t.equal(roleOf(world, 'a'), undefined)
 })
+
+t.test('an unreachable peer is still awaited once a firewall refuses it', async (t) => {
+  for (const closesAtMs of [600, 1_100]) {
+    const { world, load } = await counting({ hasArbiter: true, ...timesOf(500) })
+    await closeAt(world, closesAtMs, () => {
+      world.partition()
+      later(world, 900, () => world.pair.reject('a'))
+      later(world, 2_000, () => world.reconnect())
+    })
+    assertTakenOver(t, world, load.answered, `closed after ${closesAtMs} ms`)
+  }
+})
+
+/** The primary asks its standby to step down after `ackTimeoutMs`, and the standby hears that during its claim. */
+const races = {
+  'a firewall': { ackTimeoutMs: 500, closesAtMs: -3, isRefused: true },
+  'a firewall after the request': { ackTimeoutMs: 100, closesAtMs: 200, isRefused: true },
+  'a partition': { ackTimeoutMs: 200, closesAtMs: 30, holdMs: 400 },
+}
+
+for (const [name, { ackTimeoutMs, closesAtMs, isRefused, holdMs = 0 }] of Object.entries(races)) {
+  t.test(`the standby takes over if ${name} ends just as it claims`, async (t) => {
+    for (let ms = 440; ms < 700; ms += 20) {
+      const times = {
+        ...timesOf(500),
+        ackTimeoutMs,
+        linkDelayMs: 5,
+        arbiterMs: 30,
+        heartbeatDelayMs: 5,
+      }
+      const { world, load } = await counting({ hasArbiter: true, ...times })
+      load.isStuck = true
+      await world.run(30)
+      await closeAt(world, closesAtMs, () => {
+        world.partition()
+        world.arbiter.hold('a', holdMs)
+        if (isRefused) later(world, Math.max(0, closesAtMs + 1), () => world.pair.reject('a'))
+        later(world, ms, () => {
+          world.reconnect()
+          world.pair.cutFrom('b')
+        })
+        later(world, ms + 300, () => world.reconnect())
+      })
+      assertTakenOver(t, world, load.answered, `repaired after ${ms} ms`)
+    }
+  })
+}
 
 for (const [disk, role] of [
   [undefined, undefined],

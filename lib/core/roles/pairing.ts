@@ -7,6 +7,7 @@ import { type Incarnation, peerOf } from '../../util/branded.js'
 import { claim, mayClaim, readIfUnknown } from '../claims.js'
 import type { Effect, Transition } from '../effect.js'
 import type { Event } from '../event.js'
+import { mayExcludeLastCopy } from '../last-copy.js'
 import { rejoinDelay } from '../resync.js'
 import type { Claim, CoreConfig, PairRecord, PrimaryState, State } from '../state.js'
 import { announce, chain, go, recordOf, stay, withoutWaiver } from '../transition.js'
@@ -86,6 +87,9 @@ export function onFollowerLate(
 ): Transition<PrimaryState> {
   const { mode, mirror: follower, dropped } = state
   if (mode === 'solo' || follower === undefined) return stay(state)
+  // The standby may be about to take over with the only state that outlives this member.
+  if (mayExcludeLastCopy(state, config) && state.peer?.condition === 'process-gone')
+    return stay(state)
   if (mode === 'paired') {
     const timer = config.hasArbiter && !state.hasAsked ? [stepDownTimer(config)] : []
     return go({ ...state, hasAsked: true }, ...timer)
