@@ -266,7 +266,7 @@ export function coldStartReason(
   if (theirs?.stored?.kind === 'recovering')
     return `${subject} ${has}, and ${other} is still recovering`
   if ((state.outage || typeof state.kept === 'string') && theirs && hasFormerPeer(state, self))
-    return `${subject} ${has}, but ${other} has files from before its storage folder was last replaced; start the witness or ${other} with the folder that it last had`
+    return `${subject} ${has}, but ${other} has files from before its storage folder was last replaced; start the witness or ${other} with the folder that it last had; if neither has another, force ${self}, which gives up any calls in those`
   if (isBackupHeld(state) && theirs?.role === 'starting')
     return `${subject} has a backup, but ${heldBackupReason(state, self)}`
   const rivalry = otherHistoryReason(state, self)
@@ -354,7 +354,9 @@ function lacksProofOfPrimary(state: StartingState): boolean {
 }
 
 /** The cause and the remedy when the witness may lack the tail, and the peer cannot vote. */
-function newWitnessReason({ twoCopies, peer }: StartingState, self: MemberId): string {
+function newWitnessReason({ twoCopies, peer, stored }: StartingState, self: MemberId): string {
+  if (stored?.kind === 'recovered' && stored.isSolo)
+    return `the witness has no record to show that member ${peerOf(self)} has not taken over in another folder; start either with the folder that it last had, or force member ${self}, which gives up any calls in that`
   const former = twoCopies?.formerWitness
   const start = `start member ${peerOf(self)} with its disk and the same witness`
   const hasState = peer?.condition === 'alive' && !peer.presence.isBlank

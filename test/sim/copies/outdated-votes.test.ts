@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import t from 'tap'
+import { coldStartReason } from '#lib/health/readiness.js'
 import { ids } from '../world.js'
 import { takeBackup } from './backup.js'
 import { emptyWitness, openMixed } from './pair.js'
@@ -51,6 +52,7 @@ async function expectWait(t, pair, replaceFolder) {
   world.start('b')
   await world.run(3_000)
   t.equal(world.arbiter.record, undefined)
+  t.match(coldStartReason(pair.of('a').state, 'a'), /folders? that (it|they) last had.*force/)
   world.kill('b')
   mountLater()
 }
