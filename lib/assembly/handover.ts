@@ -131,7 +131,9 @@ export class Handover<State> {
   #peerLostAt = Number.NEGATIVE_INFINITY
   /** When this member was fenced while it asked its standby to step down. */
   #fencedAskingAt = Number.NEGATIVE_INFINITY
-  /** The last verdict was `process-gone`, during the stop or after `unreachable`. A firewall may have caused it. */
+  /** The last verdict has followed `unreachable`. A firewall may have caused it. */
+  #wasCutOff = false
+  /** The last verdict was `process-gone` for the standby, during the stop. The same holds. */
   #isLossDoubted = false
   /** Until when a member that has stepped down from `epoch` waits for the takeover. */
   #takeover: { readonly epoch: Epoch; readonly deadline: number } | undefined
@@ -195,9 +197,9 @@ export class Handover<State> {
   /** Call it after each step of the core, before its effects. */
   onStep(from: CoreState, input: CoreInput, to: CoreState): void {
     if (input.type === 'found') {
-      const wasCutOff = from.peer?.condition === 'unreachable'
-      if (!wasCutOff) this.#peerLostAt = this.#parts.clock.now()
-      this.#isLossDoubted = wasCutOff || (this.#stop !== undefined && hasClaimedAfterExit(to))
+      this.#wasCutOff = from.peer?.condition === 'unreachable'
+      if (!this.#wasCutOff) this.#peerLostAt = this.#parts.clock.now()
+      this.#isLossDoubted = this.#stop !== undefined && hasClaimedAfterExit(to)
     }
     if (to.role !== 'fenced') this.#fencedAskingAt = Number.NEGATIVE_INFINITY
     else if (isAskingStandby(from)) this.#fencedAskingAt = this.#parts.clock.now()
@@ -323,11 +325,12 @@ export class Handover<State> {
     const { clock, runtime } = this.#parts
     const { state, config } = runtime
     const isRecent = (at: number) => clock.now() - at < timeoutMs
-    // A standby that hears the request gives up its own claim, and then needs this member.
-    if (hasClaimedAfterExit(state) && isAskingStandby(state)) return true
+    // The claim may exclude a living standby, and one that hears the request gives up its own.
+    const isAtRisk = (this.#wasCutOff || isAskingStandby(state)) && state.outage !== 'lasting'
+    if (hasClaimedAfterExit(state) && isAtRisk) return true
     if (isRecent(this.#fencedAskingAt) && mayStillResume(state)) return true
-    const mayBeAlive =
-      isPeerCutOff(state, config) || (this.#isLossDoubted && isPeerExcluded(state, config))
+    const isDoubted = this.#wasCutOff || this.#isLossDoubted
+    const mayBeAlive = isPeerCutOff(state, config) || (isDoubted && isPeerExcluded(state, config))
     return (isRecent(this.#peerLostAt) && mayBeAlive) || isPeerReturning(state, config)
   }
 

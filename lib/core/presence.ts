@@ -234,7 +234,8 @@ export function presenceOf(state: State, config: CoreConfig): Presence {
         epoch: state.epoch,
         history: state.history,
         inSync: state.mode === 'paired' ? state.mirror : undefined,
-        askRenounce: state.hasAsked ? state.epoch : none,
+        // A standby that steps down cannot pair again without the arbiter, and this member's state ends with it.
+        askRenounce: state.hasAsked && !(config.isDiscarding && state.outage) ? state.epoch : none,
       }
     case 'fenced':
       return {

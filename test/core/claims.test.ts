@@ -6,7 +6,7 @@
 import t from 'tap'
 import type { Effect } from '#lib/core/effect.js'
 import type { CoreInput } from '#lib/core/event.js'
-import { armedEpoch } from '#lib/core/presence.js'
+import { armedEpoch, presenceOf } from '#lib/core/presence.js'
 import type {
   ArbiterRecord,
   Claim,
@@ -162,6 +162,15 @@ t.test('during that delay, the primary does not ask the standby to step down', (
     [asksAfter(gone, true), asksAfter(gone, false), asksAfter(unheard, true)],
     [false, true, true],
   )
+  t.end()
+})
+
+t.test('it withholds an earlier request while the arbiter is unreachable', (t) => {
+  const asks = (outage, isDiscarding) => {
+    const state = primary({ mode: 'paired', hasAsked: true, outage })
+    return presenceOf(state, { ...asA, isDiscarding }).askRenounce > 0
+  }
+  t.same([asks('new', true), asks(undefined, true), asks('new', false)], [false, true, true])
   t.end()
 })
 

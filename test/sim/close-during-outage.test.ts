@@ -468,6 +468,37 @@ t.test('an unreachable peer is still awaited once a firewall refuses it', async 
   }
 })
 
+t.test('an idle primary awaits the claim that it has made before such a refusal', async (t) => {
+  const { world, load } = await counting({ hasArbiter: true, arbiterMs: 30, ...timesOf(500) })
+  world.beginClose('a')
+  load.isStuck = true
+  world.partition()
+  t.ok(await world.until(() => world.pair.member('a').state.claim, 1_000, 1))
+  world.pair.reject('a')
+  later(world, 1_000, () => world.reconnect())
+  await untilTakenOver(world)
+  assertTakenOver(t, world, load.answered, 'it has joined after the repair')
+})
+
+t.test('a standby stays in sync through a close without the arbiter', async (t) => {
+  const { world, load } = await counting({ hasArbiter: true, linkDelayMs: 5, ...timesOf(500) })
+  world.arbiter.restart(6_000)
+  world.beginClose('a', 4_000)
+  world.partition()
+  later(world, 1_500, () => world.reconnect())
+  await untilTakenOver(world)
+  assertTakenOver(t, world, load.answered, 'it was not asked to step down')
+})
+
+t.test('a dead peer is not awaited without the arbiter either', async (t) => {
+  const { world } = await counting({ hasArbiter: true, ...timesOf(500) })
+  world.arbiter.restart(60_000)
+  world.kill('b')
+  await world.run(3_000)
+  world.beginClose('a')
+  t.ok(await world.until(() => !world.pair.member('a'), 2_500))
+})
+
 /** The primary asks its standby to step down after `ackTimeoutMs`, and the standby hears that during its claim. */
 const races = {
   'a firewall': { ackTimeoutMs: 500, closesAtMs: -3, isRefused: true },
