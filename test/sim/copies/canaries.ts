@@ -213,7 +213,7 @@ export const copiesCanaries: Readonly<Record<string, Canary>> = {
   },
   'former-witness-elects': {
     breaks: 'S2',
-    firstSeed: 4,
+    firstSeed: 24,
     ...inState((state) => {
       // The folder epochs would also hide the former witness's record.
       const { formerWitness, ...twoCopies } = state.twoCopies ?? {}
