@@ -8,15 +8,21 @@ import { ids } from '../world.js'
 import { takeBackup } from './backup.js'
 import { emptyWitness, openMixed } from './pair.js'
 
-/** The primary `a` admits a new folder of `b` while its disk fails. Only its log recovers. */
-async function bypassVoteFile(oneCopy) {
-  const pair = await openMixed(oneCopy)
-  const { world, check, serves, of } = pair
+/** `a` continues alone, and `b` gets an empty folder. Returns a function that mounts the former one. */
+async function unmountStandby({ world, check, serves }) {
   world.kill('b')
   assert.ok(await serves())
   const mountFormer = world.disks.b.snapshot()
   check.onLoss()
   world.disks.b.wipe()
+  return mountFormer
+}
+
+/** The primary `a` admits a new folder of `b` while its disk fails. Only its log recovers. */
+async function bypassVoteFile(oneCopy) {
+  const pair = await openMixed(oneCopy)
+  const { world, of } = pair
+  const mountFormer = await unmountStandby(pair)
   world.disks.a.permits.isReadOnly = true
   world.failDisk('a', 'stalled', 2_000)
   world.start('b')
@@ -155,12 +161,8 @@ const returns = {
 for (const [name, replaceFolder] of Object.entries(returns)) {
   t.test(`a failed disk that still says solo waits beside ${name}`, async (t) => {
     const pair = await openMixed('a')
-    const { world, check, serves, of } = pair
-    world.kill('b')
-    assert.ok(await serves())
-    const mountFormer = world.disks.b.snapshot()
-    check.onLoss()
-    world.disks.b.wipe()
+    const { world, serves, of } = pair
+    const mountFormer = await unmountStandby(pair)
     world.start('b')
     const isAdmitted = ({ storedFolders, epoch, admitted }) => admitted && storedFolders.b === epoch
     assert.ok(await world.until(() => isAdmitted(of('a').state), 3_000, 0.005))
